@@ -34,6 +34,9 @@ class Board:
         for event in events:
             self.inbox.apply(Step("topic", 0, 0, 1, is_repeated=True), event)
 
+    def deliver_batch(self, events: Iterable[Envelope]) -> None:
+        self.inbox.apply_all([], [replace(event, topic="topic") for event in events])
+
     def republished(self, events: Iterable[Envelope]) -> list[Envelope]:
         return [replace(event, id=str(uuid.uuid4()), republished=timezone.now()) for event in events]
 

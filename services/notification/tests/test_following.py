@@ -7,6 +7,7 @@ A notification for many members is first stored as a `Broadcast` row, which the 
 """
 
 import threading
+from collections import deque
 from datetime import timedelta
 from typing import Any
 from unittest.mock import Mock, patch
@@ -336,5 +337,5 @@ def test_a_broadcast_that_is_restarted_after_it_was_read_is_not_deleted(board: A
     outdated = Broadcast.objects.latest("at")
     restarted = Broadcast.objects.filter(pk=outdated.pk)
     restarted.update(at=outdated.at + timedelta(seconds=1))
-    assert fan_out._advance(outdated, is_for_staff=False) == []
+    assert fan_out._advance(deque([outdated]), {int(post)}) == []
     assert restarted.exists()

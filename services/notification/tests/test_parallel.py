@@ -3,10 +3,12 @@
 `has_to_wait(first, second)` runs `second` while the transaction of `first` is open, and returns whether it was blocked.
 """
 
+import threading
 from typing import Any
 
 import pytest
 from notification import badges
+from notification.fan_out import FanOut
 from overlapping import has_to_wait
 
 pytestmark = [pytest.mark.full, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
@@ -32,6 +34,17 @@ def test_related_events_are_serialized_and_notify_once_while_unrelated_ones_do_n
     assert [board.summary(member_id) for member_id in (1, 3, 4)] == [
         [(kind, 1, False)] for kind in ("comment", "decision", "mention")
     ]
+
+
+def test_two_fan_outs_take_turns_and_notify_once(board: Any) -> None:
+    def fan_out() -> None:
+        FanOut().run_once(threading.Event())
+
+    for post in (board.post(1), board.post(1)):
+        board.comment(2, post)
+        board.comment(3, post)
+    assert has_to_wait(fan_out, fan_out)
+    assert board.summary(2) == [("thread", 1, False)] * 2
 
 
 def test_the_service_is_delayed_while_any_worker_with_partitions_is_behind(board: Any) -> None:

@@ -13,7 +13,7 @@ from board_events.catalog import CATALOG
 from board_topics import create_topics
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
-from notification.models import Notification
+from notification.models import Broadcast, Notification
 from service_suite import ServiceProcess
 from servicekit.envelope import CONTENT_TYPE, encode
 from servicekit.inbox.models import ConsumedPosition
@@ -35,6 +35,8 @@ def test_two_workers_create_each_notification_exactly_once(
         post = board.post(1, f"@member{member}")
         reply = board.comment(3, post, parent=(comment := board.comment(2, post)))
         expected += [(member, f"article:{post}"), (1, f"comment:{comment}"), (1, f"comment:{reply}"), (2, f"comment:{reply}")]
+        last = board.comment(1, post)  # The workers' fan-outs bring this one to the thread's writers.
+        expected += [(2, f"comment:{last}"), (3, f"comment:{last}")]
     logs = [tmp_path / "first.log", tmp_path / "second.log"]
     with BrokerProcess() as broker:
         create_topics(broker.bootstrap_servers)
@@ -54,5 +56,6 @@ def test_two_workers_create_each_notification_exactly_once(
             wait_until(
                 lambda: sum(position.next for position in ConsumedPosition.objects.all()) == len(board.log), "the end of the log"
             )
+            wait_until(lambda: not Broadcast.objects.exists(), "the end of the fan-out")
     assert sorted(Notification.objects.values_list("recipient_id", "cause")) == sorted(expected)
     assert not [path for path in logs if "deadlock" in path.read_text() or "has failed" in path.read_text()]

@@ -1,6 +1,6 @@
 """Former import paths of this service, and where each leads today (see `tinykraft_wire.aliases`).
 
-Only released programs use `models.Member.had_name_at`.
+Only released programs use `models.Member.had_name_at` and `selectors.unseen_counts`.
 """
 
 ALIASES = {

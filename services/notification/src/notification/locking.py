@@ -2,7 +2,7 @@
 
 An event about an article or a comment reads and writes the rows of one article, so it locks that article. A new or deleted
 account may concern any article, so its event waits for all other transactions. A transaction takes all its locks before its first
-handler runs, and in a fixed order, so workers cannot deadlock.
+handler runs, and in a fixed order, so workers cannot deadlock. The fan-out locks the articles of its broadcasts in the same way.
 """
 
 from collections.abc import Sequence
@@ -20,9 +20,9 @@ def lock_everything() -> None:
     advisory_locks.lock([MEMBERS])
 
 
-def lock_article(key: str) -> None:
+def lock_article(key: str, *more_keys: str) -> None:
     advisory_locks.lock([MEMBERS], shared=True)
-    advisory_locks.lock([key])
+    advisory_locks.lock([key, *more_keys])
 
 
 def lock_for(envelopes: Sequence[Envelope], **_: object) -> None:

@@ -11,6 +11,8 @@ from typing import TypeVar
 from board_rules.name_history import DatedMention
 from django.db import models
 
+from notification import _rows
+
 # Notifications are deleted after this time. Older causes create none, so a republished event does not bring one back.
 RETENTION = timedelta(days=90)
 ARTICLE, COMMENT, BOARD = "article", "comment", "board"
@@ -25,8 +27,8 @@ def key_of(kind: str, subject_id: int | str) -> str:
 
 
 def where(model: type[M], condition: str, *values: object) -> list[M]:
-    """Return the rows that match a SQL condition. Event handlers use this, because an ORM query costs four times as much."""
-    return list(model._default_manager.raw(f'SELECT * FROM "{model._meta.db_table}" WHERE {condition}', values))  # noqa: S608 - callers pass a literal condition
+    """Return the rows that match a SQL condition. Event handlers use this, because an ORM query costs several times as much."""
+    return _rows.select(model, condition, values)
 
 
 class Beginning(models.Model):
@@ -79,7 +81,7 @@ class Text(models.Model):
     """An article or a comment."""
 
     key = models.CharField(max_length=KEY_MAX, primary_key=True)
-    article_id = models.BigIntegerField(db_index=True)
+    article_id = models.BigIntegerField()
     version = models.PositiveBigIntegerField(default=0)  # The version of the newest event that was applied.
     is_shown = models.BooleanField(default=False)  # Neither deleted nor hidden.
     excerpt = models.TextField(default="")  # An article's title or a comment's beginning; empty unless it is shown.
@@ -93,7 +95,10 @@ class Text(models.Model):
 
     class Meta:
         db_table = "text"
-        indexes = (models.Index(fields=("parent",), name="text_parent"),)
+        indexes = (
+            models.Index(fields=("parent",), name="text_parent"),
+            models.Index(fields=("article_id", "writer_id", "created_at"), name="text_writers"),
+        )
 
     @property
     def is_comment(self) -> bool:

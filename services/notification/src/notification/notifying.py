@@ -5,6 +5,7 @@ are idempotent, and the event handlers call them again whenever a late event add
 decision, such as `comment:17`. A badge is a member's unseen count. `where` runs a raw SQL condition.
 """
 
+from contextvars import ContextVar
 from datetime import datetime, timedelta
 
 from board_rules.mentions import MENTIONS_MAX
@@ -13,7 +14,7 @@ from django.utils import timezone
 from servicekit.db.plain_sql import rows
 from servicekit.ids import is_imported, made_at
 
-from notification import badges, fan_out
+from notification import _rows, badges, fan_out
 from notification.models import (
     ARTICLE,
     BOARD,
@@ -21,11 +22,9 @@ from notification.models import (
     Beginning,
     Broadcast,
     Decision,
-    Follow,
     Kind,
     Member,
     Mention,
-    Mute,
     Notification,
     Priority,
     Text,
@@ -39,17 +38,37 @@ RECIPIENTS_MAX = 22  # The most members that one text notifies, over all of its 
 ID_TOLERANCE = timedelta(minutes=1)
 RECENT = timedelta(minutes=10)
 FOLLOWER_KINDS = (Kind.THREAD.value, Kind.POST.value)
+_NOTIFYING_MENTIONS = "text_id = %s AND word <> '' AND NOT is_by_staff ORDER BY id"
+_HAS_MUTED = "SELECT 1 FROM mute WHERE member_id = %s AND article_id = %s AND since <= %s"
+_HAS_UNFOLLOWED = "SELECT 1 FROM follow WHERE member_id = %s AND subject = %s AND NOT is_following AND since <= %s"
+# The last notifier, and the `atomic` block that it was made in.
+_shared: ContextVar[tuple[object, "Notifier"]] = ContextVar("shared notifier")
 
 
 def make_notifier() -> "Notifier":
-    """Return the notifier for one event. Call this in the event's transaction, which must hold the locks of `locking`."""
+    """Return the notifier for an event. Call this in the event's transaction, which must hold the locks of `locking`.
+
+    The events of a batch share a notifier, and so the members that it has read. It is valid only in its own `atomic` block:
+    after that, a rollback or another worker may have changed them.
+    """
+    if not connection.in_atomic_block:
+        return _new_notifier()
+    block = connection.atomic_blocks[-1]
+    last_block, notifier = _shared.get((None, None))
+    if notifier is None or last_block is not block:
+        notifier = _new_notifier()
+        _shared.set((block, notifier))
+    return notifier
+
+
+def _new_notifier() -> "Notifier":
     # Workers of release 0.10 or earlier lock only this row, exclusively. FOR SHARE keeps them out during a rolling upgrade.
     (beginning,) = where(Beginning, "TRUE FOR SHARE" if connection.features.has_select_for_update else "TRUE")
     return Notifier(beginning.at)
 
 
 class Notifier:
-    """Creates the notifications of one event. Causes before `began_at`, when the database was created, count as already read."""
+    """Creates the notifications of one batch. Causes before `began_at`, when the database was created, count as already read."""
 
     def __init__(self, began_at: datetime) -> None:
         self._began_at, self._now = began_at, timezone.now()
@@ -69,11 +88,12 @@ class Notifier:
         member = self.find_member(member_id) if member_id is not None else None
         return member is not None and member.has_left
 
-    def sync_notifications(self, text: Text, *, is_new: bool = False) -> None:
+    def sync_notifications(self, text: Text, *, is_new: bool = False, may_have_mentions: bool = True) -> None:
         """Create, update or withdraw the text's notifications to match its recipients. With `is_new`, none can exist yet."""
         if text.writer_id is None or is_imported(text.subject_id) or self.has_left(text.writer_id):
             return
-        recipients = self._recipients(text)
+        mentions = where(Mention, _NOTIFYING_MENTIONS, text.key) if may_have_mentions else []
+        recipients = self._recipients(text, mentions)
         # Followers' rows are left out here, because `fan_out` creates them and no edit withdraws them.
         stored_rows = [] if is_new else where(Notification, "cause = %s AND kind NOT IN (%s, %s)", text.key, *FOLLOWER_KINDS)
         if not is_new and (new_ids := recipients.keys() - {row.recipient_id for row in stored_rows}):
@@ -91,11 +111,11 @@ class Notifier:
             is_copied = at == text.created_at and self._is_imported(text.subject_id, at)  # A mention added later is not.
             self._create(notification, text, is_copied=is_copied)
 
-    def _recipients(self, text: Text) -> dict[int, tuple[Kind, datetime]]:
+    def _recipients(self, text: Text, mentions: list[Mention]) -> dict[int, tuple[Kind, datetime]]:
         """Map each recipient's id to a kind and a time. For one recipient, REPLY beats MENTION, which beats COMMENT."""
         assert text.created_at is not None, "it comes with the writer"
         mention_times: dict[int, datetime] = {}
-        for mention in where(Mention, "text_id = %s AND word <> '' AND NOT is_by_staff ORDER BY id", text.key):
+        for mention in mentions:
             if mention.member_id is not None and mention.member_id != text.writer_id and len(mention_times) < MENTIONS_MAX:
                 mention_times.setdefault(mention.member_id, mention.at)
         article_key = key_of(ARTICLE, text.article_id)
@@ -135,18 +155,25 @@ class Notifier:
             fields = {"subject": key_of(BOARD, article.board_id), "article_id": article.article_id, "actor_id": article.writer_id}
             fan_out.start_broadcast(Broadcast(cause=article.key, kind=Kind.POST, at=at, **fields))
 
-    def sync_dependents(self, text: Text) -> None:
-        """Handle the comments, replies and decisions that arrived before this text, now that its writer is known."""
+    def sync_dependents(self, text: Text) -> bool:
+        """Handle the comments, replies and decisions that arrived before this text's writer was known. Return whether any did."""
         assert text.writer_id is not None
+        values: tuple[object, ...]
         if text.is_comment:
-            dependents = where(Text, "parent = %s", text.key)
+            condition, values = "parent = %s", (text.key,)
         else:
-            dependents = where(Text, 'article_id = %s AND "key" <> %s', text.article_id, text.key)
+            condition, values = 'article_id = %s AND "key" <> %s', (text.article_id, text.key)
+        # Nearly always nothing has arrived early, which one statement can tell.
+        early = f'SELECT 1 FROM "text" WHERE {condition} UNION ALL SELECT 1 FROM decision WHERE subject = %s'  # noqa: S608 - literals
+        if not rows(early, *values, text.key):
+            return False
+        dependents = where(Text, condition, *values)
         for dependent in sorted(dependents, key=lambda dependent: dependent.created_at or self._now):
             self.sync_notifications(dependent)
         for decision in where(Decision, "subject = %s", text.key):
             self.notify_of_decision(decision, text.writer_id, text)
             decision.delete()
+        return True
 
     def notify_of_decision(self, decision: Decision, writer_id: int, text: Text | None) -> None:
         """Notify the writer, unless the decision is their own. One from before the text became theirs counts as read."""
@@ -171,17 +198,22 @@ class Notifier:
         if text is not None:
             notification.text_id, notification.article_id = text.key, key_of(ARTICLE, text.article_id)
         if text is not None and notification.kind != Kind.DECISION and not is_history:
-            mutes = where(Mute, "member_id = %s AND article_id = %s", notification.recipient_id, text.article_id)
-            notification.is_muted = any(mute.since <= notification.at for mute in mutes)
-            if notification.kind == Kind.COMMENT:  # An author who unfollows their own article gets only replies and mentions.
-                follows = where(Follow, "subject = %s AND member_id = %s", notification.article_id, notification.recipient_id)
-                notification.is_muted |= any(not follow.is_following and follow.since <= notification.at for follow in follows)
+            notification.is_muted = _is_muted(notification, text.article_id)
         notification.is_seen = notification.is_read = is_history or notification.is_muted
         notification.mail_priority = None if notification.is_read else Priority.PERSONAL
-        notification.save(force_insert=True)
+        _rows.insert(notification)
         if not notification.is_seen:
             badges.mark_changed(notification.recipient_id)
 
     def _is_imported(self, text_id: int, created_at: datetime) -> bool:
         """Tell by the id if a text was imported. Its age cannot tell, because events also wait while this service is down."""
         return is_imported(text_id) or (abs(made_at(text_id) - created_at) > ID_TOLERANCE and created_at < self._now - RECENT)
+
+
+def _is_muted(notification: Notification, article_id: int) -> bool:
+    at = connection.ops.adapt_datetimefield_value(notification.at)
+    query, values = _HAS_MUTED, [notification.recipient_id, article_id, at]
+    if notification.kind == Kind.COMMENT:  # An author who unfollows their own article gets only replies and mentions.
+        query += f" UNION ALL {_HAS_UNFOLLOWED}"
+        values += [notification.recipient_id, key_of(ARTICLE, article_id), at]
+    return bool(rows(query, *values))

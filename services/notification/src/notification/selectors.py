@@ -28,13 +28,16 @@ _INDEPENDENT_OF_POST = Q(kind__in=_INDEPENDENT_KINDS)
 # conditions of `shown`, and a test holds the two together.
 _WITH_BACKLOG = """SELECT id FROM member WHERE id IN ({})
     AND EXISTS (SELECT 1 FROM notification WHERE recipient_id = member.id AND NOT is_read LIMIT 1 OFFSET %s)"""
+# The texts are looked up in subqueries, because for a join PostgreSQL may read all of them.
 _UNREAD_TOTALS = """
-    SELECT recipient_id, kind, t.article_id, recipient_id IN (SELECT id FROM staff), COUNT(*) FILTER (WHERE NOT is_seen)
-    FROM notification n LEFT JOIN "text" t ON t."key" = n.text_id LEFT JOIN "text" a ON a."key" = n.article_id
-    WHERE recipient_id IN ({}) AND NOT is_read AND NOT is_withdrawn AND NOT is_muted
-        AND (kind IN (%s, %s, %s) OR t.is_shown AND a.is_shown)
+    SELECT recipient_id, kind, (SELECT article_id FROM "text" WHERE "key" = n.article_id),
+        recipient_id IN (SELECT id FROM staff), COUNT(*) FILTER (WHERE NOT is_seen)
+    FROM (SELECT *, kind IN (%s, %s, %s) AS is_independent FROM notification WHERE {}) n
+    WHERE NOT is_read AND NOT is_withdrawn AND NOT is_muted
+        AND (is_independent OR (SELECT is_shown FROM "text" WHERE "key" = n.text_id))
         AND NOT EXISTS (SELECT 1 FROM block WHERE member_id = recipient_id AND blocked_id = actor_id)
-    GROUP BY recipient_id, kind, t.article_id"""
+    GROUP BY recipient_id, kind, is_independent, n.article_id
+    HAVING is_independent OR (SELECT is_shown FROM "text" WHERE "key" = n.article_id)"""
 _EPOCH, _MILLISECOND = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 
 
@@ -101,9 +104,14 @@ def with_backlog(member_ids: Iterable[int], size: int) -> set[int]:
 
 def unread_totals(member_ids: list[int]) -> list[tuple[int, int | None, int]]:
     """Return the notifications of `unread` in groups: the recipient, the post's id if they are about it, and the unseen count."""
+    if not member_ids:
+        return []
+    return _totals_where(f"recipient_id IN ({plain_sql.places(member_ids)})", *member_ids)
+
+
+def _totals_where(condition: str, *values: int) -> list[tuple[int, int | None, int]]:
     scope = lease.scope(MEMBERS)
-    sql = _UNREAD_TOTALS.format(plain_sql.places(member_ids))
-    groups = plain_sql.rows(sql, *member_ids, *map(str, _INDEPENDENT_KINDS))
+    groups = plain_sql.rows(_UNREAD_TOTALS.format(condition), *map(str, _INDEPENDENT_KINDS), *values)
     readable_ids = scope.readable(article_id for _, kind, article_id, _, _ in groups if kind not in _INDEPENDENT_KINDS)
     totals = []
     for member_id, kind, article_id, is_staff, unseen in groups:
@@ -118,10 +126,11 @@ def unread_totals(member_ids: list[int]) -> list[tuple[int, int | None, int]]:
 def unseen_count_up_to(member_id: int, limit: int) -> int:
     """Return the member's count of unseen notifications, capped at `limit`."""
     # Some unseen rows are invisible, so sample 1.5 times `limit`. If `limit` of those are visible, the full count is not needed.
-    sample = Notification.objects.filter(recipient_id=member_id, is_seen=False).values("id")[: limit + limit // 2]
-    if unread(only=Q(id__in=sample)).count() >= limit:
+    sample = _totals_where("recipient_id = %s AND NOT is_seen LIMIT %s", member_id, limit + limit // 2)
+    if sum(unseen for _, _, unseen in sample) >= limit:
         return limit
-    return min(limit, unseen_counts([member_id]).get(member_id, 0))
+    totals = _totals_where("recipient_id = %s AND NOT is_seen", member_id)
+    return min(limit, sum(unseen for _, _, unseen in totals))
 
 
 def counts(member_id: int, only: Q = EVERYTHING) -> dict[str, int]:

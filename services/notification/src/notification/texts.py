@@ -8,11 +8,11 @@ from board_events import article
 from board_rules import mentions
 from board_rules.excerpts import excerpt
 from board_rules.name_history import Holder, NameHistory, hash_name
+from django.db.models import Q
 from django.db.models.functions import Coalesce
-from servicekit.db.plain_sql import rows
 from servicekit.envelope import Envelope
 
-from notification import badges
+from notification import _rows, badges
 from notification.models import ARTICLE, COMMENT, Decision, Kind, Member, Mention, Notification, PastName, Text, key_of, where
 from notification.notifying import ID_TOLERANCE, Notifier
 
@@ -59,27 +59,24 @@ def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | Non
     if version >= text.version:
         text.version = version
         has_mentions = _update_content(text, content, notifier, is_new=stored is None)
+    if stored is None:
+        _rows.insert(text)
     # Most republished texts are unchanged, and need no write.
-    if reveals_writer or old_values != (text.version, text.is_shown, text.excerpt, text.board_id):
-        text.save(force_insert=stored is None)
+    elif reveals_writer or old_values != (text.version, text.is_shown, text.excerpt, text.board_id):
+        text.save()
     if stored is not None or text.is_comment or has_mentions:  # A new article without mentions concerns only followers.
-        notifier.sync_notifications(text, is_new=stored is None)
+        notifier.sync_notifications(text, is_new=stored is None, may_have_mentions=stored is not None or has_mentions)
+    has_dependents = False
     if reveals_writer:
-        notifier.sync_dependents(text)  # Handles the comments and decisions that arrived before this text.
+        has_dependents = notifier.sync_dependents(text)  # Handles the comments and decisions that arrived before this text.
         notifier.notify_followers(text, content.board_id if content is not None else "")
     if is_moved:
         notifier.notify_of_move(text, event.time)
-    # Hiding or showing a text changes the unseen counts (badges) of its recipients. A new comment has no earlier recipients.
-    if text.is_shown != was_shown and not (stored is None and text.is_comment):
-        _mark_badges_changed(text)
-
-
-def _mark_badges_changed(text: Text) -> None:
-    if text.is_comment:
-        badges.mark_recipients_changed(Notification.objects.filter(cause=text.key))
-    # A new article rarely has notifications, and this check costs far less than the ORM's query.
-    elif rows("SELECT 1 FROM notification WHERE article_id = %s LIMIT 1", text.key):
-        badges.mark_recipients_changed(Notification.objects.filter(article=text.key))
+    # Hiding or showing a text changes the unseen counts (badges) of its recipients. A new text has no earlier recipients,
+    # except those of the comments that arrived before it.
+    if text.is_shown != was_shown and (stored is not None or has_dependents):
+        about_text = Q(cause=text.key) if text.is_comment else Q(article=text.key)
+        badges.mark_recipients_changed(Notification.objects.filter(about_text))
 
 
 def _hand_over(notifier: Notifier, text: Text, event: Envelope, *, is_restored: bool) -> bool:
