@@ -220,7 +220,7 @@ def test_a_lasting_offset_past_the_end_is_marked_on_every_page(record, guest, mo
     monkeypatch.setattr(topic_pages, "ask_each", lambda cluster, requests: [])
     record({second: cluster((1000, 512), (5, 5)) for second in range(-30, 1, 2)})
     guest.client.defaults["HTTP_ACCEPT_LANGUAGE"] = "en"
-    cause = str(cause_label(Cause.OFFSET_PAST_END))
+    cause = "offset past the end"
     front = guest.get("/console").text
     assert cause in front and "past end" in front and "! 1,000" in front
     assert cause in guest.get("/console/groups").text
