@@ -1,18 +1,20 @@
 """The status of a consumer group, from offsets that are sampled once a second. A log is (committed offset, end offset)."""
 
 import pytest
-from tinykraft_cluster.progress import Status, assess
+from group_histories import History, score, statuses, total_score
+from repeats import soak_after
+from tinykraft_cluster.progress import Cause, Status, assess
 from tinykraft_cluster.samples import sample_of
 from tinykraft_cluster.values import Cluster, Group, Member, Partition, Position
 
 
-def progress_after(seconds, logs_at, *, state_at=lambda second: "Stable", ages=(30.0, 30.0), every=1):
+def progress_after(seconds, logs_at, *, state_at=lambda second: "Stable", ages=(30.0, 30.0), every=1, **offsets):
     samples = []
     for second in range(0, seconds + 1, every):
         logs, state = list(enumerate(logs_at(second))), state_at(second)
         positions = tuple(Position("g", "t", index, *log, member="m", seconds_behind=ages[index]) for index, log in logs)
         group = Group("g", state, 1, () if state == "Empty" else (Member("m", "c", "h"),), positions)
-        partitions = {("t", index): Partition("t", index, 1, 0, (1,), (1,), log_end=end) for index, (_, end) in logs}
+        partitions = {("t", index): Partition("t", index, 1, 0, (1,), (1,), log_end=end, **offsets) for index, (_, end) in logs}
         samples.append(sample_of(Cluster(partitions=partitions), second * 1000, [group]))
     return assess(group, samples)
 
@@ -29,8 +31,8 @@ def progress_after(seconds, logs_at, *, state_at=lambda second: "Stable", ages=(
         (lambda second: [(10 * second, 50 * second)], Status.FALLING_BEHIND),
         (lambda second: [(7, 7), (None, 100 * second)], Status.UNKNOWN),
         (lambda second: [(10 * second, None if second == 20 else 50 * second)], Status.FALLING_BEHIND),
-        (lambda second: [(7, 8)], Status.STUCK),
-        (lambda second: [(7, 8 + second)], Status.STUCK),
+        (lambda second: [(min(second, 15), min(second, 16))], Status.STUCK),
+        (lambda second: [(min(second, 15), second)], Status.STUCK),
     ],
 )
 def test_status(logs_at, status, every):
@@ -77,3 +79,64 @@ def test_reset_offsets_give_no_negative_rate():
 )
 def test_state_of_the_group_explains_its_lag_first(state, status):
     assert progress_after(30, lambda second: [(7, 500)], state_at=lambda second: state).status == status
+
+
+@pytest.mark.parametrize("logs_at", [lambda second: [(7, 8)], lambda second: [(7, 8 + second)]])
+@pytest.mark.parametrize(("age", "seconds"), [(30.0, 135), (3600.0, 30)])
+def test_consumer_that_was_blocked_before_the_first_sample_becomes_stuck(logs_at, age, seconds):
+    before = progress_after(seconds - 1, logs_at, ages=[age])
+    assert (before.status, before.cause, before.stuck_in_seconds) == (Status.UNKNOWN, Cause.AWAITING_COMMIT, 1)
+    assert progress_after(seconds, logs_at, ages=[age]).status == Status.STUCK
+
+
+@pytest.mark.parametrize("state", ["Stable", "Empty"])
+@pytest.mark.parametrize("seconds", [60, 75, 89])
+def test_rare_commits_give_a_steady_rate_also_without_members(state, seconds):
+    progress = progress_after(seconds, lambda second: [(second // 30 * 300, second * 10)], state_at=lambda second: state)
+    assert (progress.status, progress.consumed_per_second) == (Status.CAUGHT_UP, 10)
+
+
+@pytest.mark.parametrize(
+    ("logs_at", "offsets", "status", "cause"),
+    [
+        (lambda second: [(None, 100), (5, 5)], {}, Status.UNKNOWN, Cause.NO_COMMIT),
+        (lambda second: [(None, second), (second, second)], {}, Status.STUCK, Cause.NO_COMMIT),
+        (lambda second: [(100, 1000)], {"log_start": 1000}, Status.CAUGHT_UP, Cause.RECORDS_DELETED),
+        (lambda second: [(1_000_000, 512)], {}, Status.UNKNOWN, Cause.OFFSET_PAST_END),
+        (lambda second: [(min(second, 9), second)], {"last_stable": 9}, Status.STUCK, Cause.OPEN_TRANSACTION),
+        (lambda second: [(min(second, 8), second)], {"last_stable": 9}, Status.STUCK, Cause.BLOCKED),
+        (lambda second: [(7, 9), (50 * second, 50 * second + 3)], {}, Status.STUCK, Cause.BLOCKED),
+    ],
+)
+def test_cause_is_named_with_its_partition(logs_at, offsets, status, cause):
+    progress = progress_after(30, logs_at, ages=[3600.0, 3600.0], **offsets)
+    assert (progress.status, progress.cause, progress.cause_at.partition, progress.is_in_trouble) == (status, cause, 0, True)
+
+
+def test_commit_that_overtakes_the_sampled_end_is_no_fault():
+    progress = progress_after(30, lambda second: [(100 * second + 2, 100 * second)])
+    assert (progress.status, progress.cause) == (Status.CAUGHT_UP, None)
+
+
+def test_summary_gives_the_same_statuses_as_all_samples():
+    samples = []
+    for (now, group), (_, status) in zip(History(221).snapshots(), statuses(History(221)), strict=True):
+        samples.append(sample_of(Cluster(), round(now * 1000), [group]))
+        assert assess(group, samples).status == status
+
+
+def test_burst_in_another_partition_does_not_hide_a_blocked_one():
+    counts = score(221)
+    assert (counts["blocks"], counts["blocks found late"], counts["blocks that flicker"]) == (1, 0, 0)
+
+
+@pytest.mark.parametrize("seeds", soak_after(1, [range(10, 20), range(1000, 1150)]))
+def test_statuses_agree_with_generated_histories(seeds):
+    counts = total_score(seeds)
+    assert counts["healthy, but alarm"] < 0.01 * counts["healthy"]
+    assert counts["healthy, but unknown"] < 0.2 * counts["healthy"]
+    assert counts["blocks that flicker"] == 0
+    # With little traffic, a consumer may be blocked before its commits have shown their rhythm.
+    assert counts["blocks found late"] < 0.15 * counts["blocks"]
+    assert counts["crashed, and found"] == counts["crashed"] > 0
+    assert counts["slow, steady, and found"] >= 0.9 * counts["slow, steady"]

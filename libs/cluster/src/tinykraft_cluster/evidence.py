@@ -157,8 +157,9 @@ def _backlog_since(track: Track, commit: Checkpoint) -> int | None:
     left = track.reading.end - commit.committed  # Newer records may have arrived after the commit.
     if left <= 0:
         return None
+    waiting_since_ms = track.at_ms - track.waited_ms
     if not track.checkpoints:
-        return commit.at_ms
+        return track.backlog_since_ms or waiting_since_ms
     first, last = track.checkpoints[0], track.checkpoints[-1]
     consumed_per_second = (commit.committed - first.committed) * 1000 / max(1, commit.at_ms - first.at_ms)
     is_large = left > max(1, consumed_per_second * COMMIT_SECONDS)
@@ -167,7 +168,8 @@ def _backlog_since(track: Track, commit: Checkpoint) -> int | None:
         return track.backlog_since_ms if is_large or is_shrinking else None
     if not is_large:
         return None
-    return last.at_ms if commit.committed < last.end else commit.at_ms
+    # The last checkpoint belongs to the backlog only if some of the records that waited then are still unread.
+    return last.at_ms if commit.committed < last.end else max(waiting_since_ms, last.at_ms + 1)
 
 
 def _appended(checkpoints: tuple[Checkpoint, ...], newest: Checkpoint) -> tuple[Checkpoint, ...]:

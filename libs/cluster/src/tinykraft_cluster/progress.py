@@ -233,12 +233,9 @@ class _Assessment:
         is_unassigned = bool(self._group.members) and track.reading.owner == NO_OWNER
         if is_unassigned or track.waited_ms >= _BUSY_MAX_MS:
             return False
-        backlogs = self._backlogs[track.reading.owner]
-        if track.backlog_since_ms is not None or not track.checkpoints:
-            return bool(backlogs)
-        # This partition had kept up, so a backlog that began after its commit was due is no explanation.
+        # A backlog that began after this commit was due does not explain its absence.
         due_at_ms = track.at_ms - track.waited_ms + self.rhythm.timeout_ms
-        return any((other.backlog_since_ms or 0) <= due_at_ms for other in backlogs)
+        return any((other.backlog_since_ms or 0) <= due_at_ms for other in self._backlogs[track.reading.owner])
 
     def _rates(self, name: str, track: Track, window: Window | None) -> _Rates | None:
         """Measure from commit to commit, because a fixed window holds sometimes more commits and sometimes fewer."""

@@ -5,7 +5,7 @@ decode a response that has not changed. A broker that does not respond within th
 values that only this broker knows are None. A `Conversation` is a connection to a broker, a `Report` has a broker's offsets and
 groups, a `Place` is a partition and an offset, and a `Newest` holds the latest result of a repeated query.
 
-A cluster without the topic `__transaction_state` gets no requests about transactions. Otherwise the last stable offsets are
+A cluster that shows `__consumer_offsets` but no `__transaction_state` has no transactions. Otherwise the last stable offsets are
 requested when a log has grown or has an open transaction, and a coordinator's transactions when its log has grown or one of them
 is open.
 
