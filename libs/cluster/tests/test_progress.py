@@ -113,6 +113,11 @@ def test_cause_is_named_with_its_partition(logs_at, offsets, status, cause):
     assert (progress.status, progress.cause, progress.cause_at.partition, progress.is_in_trouble) == (status, cause, 0, True)
 
 
+def test_deleted_records_do_not_hide_the_backlog_of_another_partition():
+    progress = progress_after(30, lambda second: [(10, 100), (100 + 50 * second, 9000)], log_start=100)
+    assert (progress.status, progress.deleted_unread) == (Status.CATCHING_UP, 90)
+
+
 def test_commit_that_overtakes_the_sampled_end_is_no_fault():
     progress = progress_after(30, lambda second: [(100 * second + 2, 100 * second)])
     assert (progress.status, progress.cause) == (Status.CAUGHT_UP, None)

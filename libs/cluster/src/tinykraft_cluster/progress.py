@@ -113,7 +113,9 @@ def assess(group: Group, samples: Sequence[Sample]) -> Progress:
 
 def _urgency(verdict: Verdict) -> tuple[float, ...]:
     """Order verdicts by severity. Among equals, one with a cause comes last, and then the one that has waited longest."""
-    return verdict.severity, verdict.cause is not None, verdict.waited_seconds or 0, verdict.position.seconds_behind or 0
+    # A group is caught up only if all its partitions are, even if one that is has lost records.
+    severity = 0 if verdict.status == Status.CAUGHT_UP else verdict.severity
+    return severity, verdict.cause is not None, verdict.waited_seconds or 0, verdict.position.seconds_behind or 0
 
 
 def _with_worst(progress: Progress, worst: Verdict) -> Progress:
