@@ -133,7 +133,11 @@ def _worst_first(cluster: Cluster, samples: Sequence[Sample]) -> list[Reader]:
         progress = assess(group, samples)
         if progress.is_in_trouble or not queues.has_tasks(name):
             readers.append(Reader(name, progress, _has_read(group, window)))
-    return sorted(readers, key=lambda reader: (-trouble_of(reader.progress), reader.progress.status != Status.CATCHING_UP))
+    return sorted(readers, key=lambda reader: (-trouble_of(reader.progress), not _has_backlog(reader.progress)))
+
+
+def _has_backlog(progress: Progress) -> bool:
+    return bool(progress.lag) and progress.status != Status.CAUGHT_UP
 
 
 def _topic(

@@ -81,7 +81,8 @@ def reset(request: HttpRequest, user: User, group: str) -> HttpResponse:
     if redirect := _to_new_preview(request, form):
         return redirect
     moves: list[kafka_writes.Move] = []
-    command, skipped = "", None
+    skipped: int | None = None
+    command = ""
     if form.is_valid():
         choice = form.cleaned_data
         try:
