@@ -25,6 +25,7 @@ from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay_positions import RelayPositions
 
 log = logging.getLogger(__name__)
+_PURGES_MAX = 10
 _RETRIES_MAX = 2**31 - 1
 GAPLESS_SETTINGS = {
     "enable.gapless.guarantee": True,  # The producer stops for good when a broker refuses a record.
@@ -102,7 +103,8 @@ class Pipelining:
             if not delivery.is_done():  # The relay has given up waiting, which it reports as an outage.
                 outcome.errors += delivery.errors
         except (KafkaException, ImproperlyConfigured) as error:
-            log.warning("the events of a hot key could not be sent together, and go one at a time: %s", error)
+            # A handler may keep the log record, and the exception's traceback would then keep the producer alive.
+            log.warning("the events of a hot key could not be sent together, and go one at a time: %s", str(error))
         finally:
             self._used_at = time.monotonic()
             if len(outcome.acknowledged) < len(events):
@@ -118,9 +120,10 @@ class Pipelining:
         producer, self._producer = self._producer, None
         if producer is None:
             return
-        producer.purge()
-        # The callback of each purged record refers to the producer, which is freed only when all of them have run.
-        with suppress(KafkaException):  # The producer raises its fatal error once, which interrupts the callbacks.
-            producer.flush(0)
-        with suppress(KafkaException):
-            producer.flush(0)
+        # The callback of each record refers to the producer, which is freed only when all of them have run. One purge is not
+        # enough, because a response can put records back into the queue meanwhile.
+        for _ in range(_PURGES_MAX):
+            with suppress(KafkaException):  # The producer raises its fatal error, which interrupts the callbacks.
+                producer.purge()
+                if not producer.flush(POLL_SECONDS):
+                    return
