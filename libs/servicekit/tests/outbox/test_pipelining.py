@@ -21,6 +21,7 @@ from servicekit.outbox import relay as relay_module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import DeliveryFailed, Relay
 from tinykraft.testing.cluster import Cluster
+from tinykraft_wire.client.failover import with_failover
 from waiting import wait_until
 
 pytestmark = [
@@ -80,7 +81,7 @@ class Topic:
     def first_occurrences(self) -> list[int]:
         config = {"group.id": "reader", "enable.partition.eof": True, "enable.auto.commit": False, "fetch.wait.max.ms": 10}
         numbers = []
-        with closing(Consumer(self._config | config)) as consumer:
+        with closing(Consumer(with_failover(self._config | config))) as consumer:
             consumer.assign([TopicPartition(self.name, 0, 0)])
             while (message := consumer.poll(WAIT_SECONDS)).error() is None:
                 numbers.append(int(message.value()))
@@ -177,9 +178,10 @@ def test_the_order_survives_a_hanging_leader(topic: Topic, relay: Relay, before_
     topic.publish()
     try:
         drain(relay)
+        # Once it resumes, the former leader serves its outdated log for a moment.
+        assert topic.first_occurrences() == list(range(ROWS))
     finally:
         topic.signal_leader(signal.SIGCONT)
-    assert topic.first_occurrences() == list(range(ROWS))
 
 
 @pytest.mark.soak
