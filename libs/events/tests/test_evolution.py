@@ -65,6 +65,7 @@ class Third(TypedDict):
 def consumed(value: bytes) -> Envelope:
     """Decode a Kafka record's value as consumers, rebuilds and replays do."""
     parts = {"key": VIEWED.subject.encode(), "value": value, "headers": None, "timestamp": (1, 1), "topic": ARTICLE_TOPIC}
+    parts |= {"partition": 0, "offset": 0}
     # A Kafka message has a method for each part.
     return open_record(SimpleNamespace(**{name: lambda part=part: part for name, part in parts.items()}), KINDS)
 
