@@ -124,6 +124,7 @@ def _paused_groups(side: LoadedBoard) -> Iterator[Callable[[str, int], float]]:
             cpu_before = side.cpu()
             pauses[group].close()
             side.wait_for_group(group, events)
+            side.wait_until_idle(f"{group} worker")  # Notification's fan-out goes on after the commit.
             return (side.cpu() - cpu_before)[f"{group} worker"]
 
         yield resume

@@ -26,6 +26,8 @@ OPEN_POSTS = 40  # The number of posts that get the comments and likes.
 POLL_SECONDS = 0.1
 LIST_POLL_SECONDS = 0.002
 WAIT_SECONDS_MAX = 300
+IDLE_SAMPLE_SECONDS = 0.6
+IDLE_SHARE_MAX = 0.03  # Of a core.
 
 
 class LoadedBoard:
@@ -100,6 +102,14 @@ class LoadedBoard:
     def wait_for_groups(self, events: int) -> None:
         for group in GROUPS:
             self.wait_for_group(group, events)
+
+    def wait_until_idle(self, process: str) -> None:
+        def is_idle() -> bool:
+            cpu_before = self.cpu()[process]
+            time.sleep(IDLE_SAMPLE_SECONDS)
+            return self.cpu()[process] - cpu_before < IDLE_SAMPLE_SECONDS * IDLE_SHARE_MAX
+
+        _poll_until(is_idle, f"{process} does not become idle")
 
     @contextmanager
     def unsupervised(self) -> Iterator[None]:

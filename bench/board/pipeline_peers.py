@@ -23,7 +23,7 @@ from servicekit.consuming.projecting import configured_projection
 from servicekit.consuming.store import replace_document
 from servicekit.envelope import UnknownType, decode
 
-BATCH_RECORDS = 500
+BATCH_RECORDS = 200  # As in the worker.
 Record = tuple[str, int, int, bytes]  # The topic, partition, offset and value.
 
 

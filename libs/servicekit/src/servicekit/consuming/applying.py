@@ -85,6 +85,9 @@ class RecordProcessor:
     def _process_batch(self, messages: Sequence[Message]) -> Batch:
         """Apply the leading records in one transaction if the projection supports that, and return them."""
         positions = {key: offset for key, offset in self._assignment.positions.items() if not self._failed.is_waiting(key)}
+        first_partition = partition_of(messages[0])
+        if messages[0].error() is None and messages[0].offset() == positions.get(first_partition):
+            self._progress.stalls.trying(first_partition, positions[first_partition])  # /readyz names it if the batch hangs.
         start_ns = time.time_ns()
         batch = apply_batch(self._projection, messages, positions)
         if batch:

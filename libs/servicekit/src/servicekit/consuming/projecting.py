@@ -12,7 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
 from servicekit.consuming.groups import ConsumerGroup
-from servicekit.consuming.positions import Partition, Step
+from servicekit.consuming.positions import Partition, Step, _BatchRefused
 from servicekit.consuming.store import Change, Document, ProjectionStore, Tell, _Effect, connect, replace_document
 from servicekit.correlation import correlated
 from servicekit.envelope import KINDS, Envelope
@@ -81,10 +81,14 @@ class Projecting:
     def apply(self, step: Step, envelope: Envelope) -> None:
         effect = self._effect(step, envelope)
         assert effect.step is not None and effect.event_ms is not None
-        self.store.apply(effect.step, *effect.aggregate, effect.decide, effect.event_ms, needs=effect.needs)
+        # A subclass of the store may override `apply` without the parameter `needs`.
+        options = {} if self._projection.entry_keys is None else {"needs": effect.needs}
+        self.store.apply(effect.step, *effect.aggregate, effect.decide, effect.event_ms, **options)
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         """Apply events that were read from Kafka, in their order and in one transaction. Each partition has one of `steps`."""
+        if type(self).apply is not Projecting.apply or getattr(type(self.store), "apply", None) is not ProjectionStore.apply:
+            raise _BatchRefused  # A subclass that overrides `apply` has to see every event.
         self.store._apply_all(steps, [self._effect(_step_over(envelope), envelope) for envelope in envelopes])
 
     def _effect(self, step: Step, envelope: Envelope) -> _Effect:

@@ -273,14 +273,14 @@ class ProjectionStore:
     def merge(self, kind: str, aggregate_id: str, decide: Decide) -> Document | None:
         """Change a document without an event, for example from a response of its owning service, and return the result."""
         try:
-            return self._transact([], [_Effect((kind, aggregate_id), decide)])[0]
+            return self._transact([], [_Effect((kind, aggregate_id), decide)])
         except (NewerShape, StoreFull):
             # Nothing can be stored now, but the caller can still use the document.
             change = decide(None)
             return change.document if change is not None else None
 
-    def _transact(self, steps: Sequence[Step], effects: Sequence[_Effect], tries: int = TRIES_MAX) -> list[Document | None]:
-        """Run `_attempt` until no other writer has changed the watched keys meanwhile. Return the document after each effect."""
+    def _transact(self, steps: Sequence[Step], effects: Sequence[_Effect], tries: int = TRIES_MAX) -> Document | None:
+        """Run `_attempt` until no other writer has changed the watched keys meanwhile. Return the last effect's document."""
         with _guarded():
             for attempt in range(tries):
                 with self._client.pipeline(transaction=True) as pipe:
@@ -291,9 +291,7 @@ class ProjectionStore:
                         time.sleep(random.random() * YIELD_SECONDS * attempt)
         raise _Overtaken(f"valkey: {tries} transactions in a row were overtaken by others")
 
-    def _attempt(
-        self, transaction: BufferedTransaction, steps: Sequence[Step], effects: Sequence[_Effect]
-    ) -> list[Document | None]:
+    def _attempt(self, transaction: BufferedTransaction, steps: Sequence[Step], effects: Sequence[_Effect]) -> Document | None:
         """Read all documents, run the handlers, and write the results with the positions. Raises WatchError to be repeated."""
         generation = self._generation or self._assumed_live
         prefix = f"{self._name}:{generation}"
@@ -306,9 +304,11 @@ class ProjectionStore:
             if position is None or int(position) != step.expected:
                 raise PositionMoved(f"{step.topic}-{step.partition}: stored {position}, expected {step.expected}")
             transaction.set(key, str(step.next))
-        documents = [self._apply_effect(transaction, generation, effect) for effect in effects]
+        document = None
+        for effect in effects:
+            document = self._apply_effect(transaction, generation, effect)
         transaction.commit()
-        return documents
+        return document
 
     def _load(
         self, transaction: BufferedTransaction, generation: Generation, position_keys: Iterable[str], effects: Sequence[_Effect]

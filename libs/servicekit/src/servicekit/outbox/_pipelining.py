@@ -25,6 +25,7 @@ from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay_positions import RelayPositions
 
 log = logging.getLogger(__name__)
+_FALLBACK = "the events of a hot key could not be sent together, and go one at a time: %s"
 _PURGES_MAX = 10
 _RETRIES_MAX = 2**31 - 1
 GAPLESS_SETTINGS = {
@@ -102,9 +103,11 @@ class Pipelining:
             wait_for(delivery, TIMEOUT_SECONDS)
             if not delivery.is_done():  # The relay has given up waiting, which it reports as an outage.
                 outcome.errors += delivery.errors
+            elif delivery.errors:
+                log.warning(_FALLBACK, delivery.errors[0])
         except (KafkaException, ImproperlyConfigured) as error:
             # A handler may keep the log record, and the exception's traceback would then keep the producer alive.
-            log.warning("the events of a hot key could not be sent together, and go one at a time: %s", str(error))
+            log.warning(_FALLBACK, str(error))
         finally:
             self._used_at = time.monotonic()
             if len(outcome.acknowledged) < len(events):
