@@ -52,6 +52,7 @@ async def statuses_under_traffic(watch, producer, topic):
     while True:
         for number in range(10):
             producer.produce(topic, b"x", partition=number % 2)
+        producer.poll(0)
         await asyncio.sleep(1)
         cluster = await watch.snapshot()
         sample = sample_of(cluster, int(time.monotonic() * 1000), cluster.groups.values())
@@ -152,6 +153,7 @@ def test_user_with_few_rights_gets_a_snapshot_that_names_what_was_denied(name, t
         write(Producer(broker.settings("admin")), "orders", 20)
         for group in ("billing", "secret"):
             with closing(Consumer(broker.settings("admin") | {"group.id": group})) as consumer:
+                consumer.committed([TopicPartition("orders", 0)], TIMEOUT_SECONDS)  # This waits for the coordinator.
                 consumer.commit(offsets=[TopicPartition("orders", 0, 1), TopicPartition("hidden", 0, 0)], asynchronous=False)
         producer.init_transactions(TIMEOUT_SECONDS)
         producer.begin_transaction()

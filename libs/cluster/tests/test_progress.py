@@ -130,12 +130,17 @@ def test_summary_gives_the_same_statuses_as_all_samples():
         assert assess(group, samples).status == status
 
 
+@pytest.mark.parametrize("seed", [1033, 1130], ids=["commits during bursts", "one long wait among few"])
+def test_rare_commits_with_uneven_traffic_raise_no_alarm(seed):
+    assert score(seed)["healthy, but alarm"] == 0
+
+
 def test_burst_in_another_partition_does_not_hide_a_blocked_one():
     counts = score(221)
     assert (counts["blocks"], counts["blocks found late"], counts["blocks that flicker"]) == (1, 0, 0)
 
 
-@pytest.mark.parametrize("seeds", soak_after(1, [range(10, 20), range(1000, 1150)]))
+@pytest.mark.parametrize("seeds", soak_after(1, [range(10, 20), range(2000, 2300)]))
 def test_statuses_agree_with_generated_histories(seeds):
     counts = total_score(seeds)
     assert counts["healthy, but alarm"] < 0.01 * counts["healthy"]

@@ -135,6 +135,7 @@ class _Assessment:
 
     def __init__(self, group: Group, evidence: Evidence, window: Window | None) -> None:
         self._group = group
+        self._is_interval_known = evidence.interval_ms is not None
         self.tracks = _tracks(group, evidence)
         self.rhythm = rhythm_of(self.tracks.values(), evidence.interval_ms)
         self.rates = {name: self._rates(name, track, window) for name, track in self.tracks.items()}
@@ -217,6 +218,8 @@ class _Assessment:
 
     def _timeout_ms(self, position: Position, track: Track) -> float:
         """Return the wait after which a partition is stuck."""
+        if self._is_interval_known:
+            return self.rhythm.timeout_ms
         if self.rhythm.wait_ms is None:
             # The record's age suggests that the wait began long before the first sample. That does not hold for a new member.
             is_old = (position.seconds_behind or 0) * 1000 > COLD_TIMEOUT_MS
@@ -224,7 +227,7 @@ class _Assessment:
             return _DEFAULT_WAIT_MS if is_old and is_first_wait else COLD_TIMEOUT_MS
         lock_ms = _DEFAULT_WAIT_MS if self._group.type == SHARE else 0
         # This partition's member may commit more rarely than the others.
-        own_timeout_ms = timeout_after(usual_wait_ms(track.waits_ms)) if len(track.waits_ms) >= 3 else 0
+        own_timeout_ms = timeout_after(usual_wait_ms(track.waits_ms)) if len(track.waits_ms) > 1 else 0
         return max(self.rhythm.timeout_ms, own_timeout_ms, lock_ms)
 
     def _is_on_time(self, track: Track) -> bool:
@@ -285,11 +288,16 @@ def _trend(track: Track) -> _Finding:
     """Decide whether a backlog shrinks. Growth must last for a whole window, so that one burst of records is no alarm."""
     checkpoints = _backlog_checkpoints(track)
     rates = _between(checkpoints)
-    if rates is not None and rates.consumed > rates.produced:
+    if rates is None:
+        return Status.UNKNOWN, Cause.MEASURING
+    if rates.consumed > rates.produced:
         return Status.CATCHING_UP, None
-    if rates is not None and checkpoints[-1].at_ms - checkpoints[0].at_ms >= WINDOW_MS:
-        return Status.FALLING_BEHIND, None
-    return Status.UNKNOWN, Cause.MEASURING
+    first, last = checkpoints[0], checkpoints[-1]
+    # Two rare commits may each fall into a burst. What they leave is then little compared with what was read between them.
+    is_small = last.end - last.committed < (last.committed - first.committed) / 3
+    if is_small or last.at_ms - first.at_ms < WINDOW_MS:
+        return Status.UNKNOWN, Cause.MEASURING
+    return Status.FALLING_BEHIND, None
 
 
 def _backlog_checkpoints(track: Track) -> list[Checkpoint]:

@@ -15,6 +15,8 @@ TIMEOUT_MIN_MS = 10_000
 COLD_TIMEOUT_MS = 135_000
 # The accepted chance that all the waits seen so far were much shorter than the commit interval.
 RISK = 0.01
+# Among fewer waits than this, an outage cannot be told from the rhythm.
+ENOUGH_WAITS = 6
 
 
 class Rhythm(NamedTuple):
@@ -30,7 +32,7 @@ def rhythm_of(tracks: Collection[Track], interval_ms: int | None = None) -> Rhyt
     busiest = [track for track in tracks if len(track.waits_ms) == count]
     wait_ms = max((usual_wait_ms(track.waits_ms) for track in busiest), default=0)
     if interval_ms is not None:
-        wait_ms = max(wait_ms, interval_ms) if count >= 3 else interval_ms
+        wait_ms = max(wait_ms, interval_ms) if count >= ENOUGH_WAITS else interval_ms
         return Rhythm(wait_ms, timeout_after(wait_ms))
     if count == 0:
         return Rhythm(None, COLD_TIMEOUT_MS)
@@ -50,7 +52,7 @@ def timeout_after(wait_ms: int) -> int:
 
 def usual_wait_ms(waits_ms: Sequence[int]) -> int:
     """Return the longest wait, unless it is far above all others: that was an outage, and must not hide the next one."""
-    if len(waits_ms) < 3:
+    if len(waits_ms) < ENOUGH_WAITS:
         return max(waits_ms, default=0)
     *_, second, longest = sorted(waits_ms)
     return second if longest > timeout_after(second) else longest
