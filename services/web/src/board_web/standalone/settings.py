@@ -7,6 +7,7 @@ import tzlocal
 from board_web.settings import *
 
 ROOT_URLCONF = "board_web.standalone.urls"
+SERVER_HOOKS = []
 # Another site can point its own name at this machine (DNS rebinding), so no other name is served.
 ALLOWED_HOSTS = ["127.0.0.1", "localhost", "[::1]"]
 MIDDLEWARE = [
