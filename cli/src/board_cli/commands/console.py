@@ -15,4 +15,4 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _configures_a_board(variable: str) -> bool:
     """A shell may have the variables of a board, such as its public URL. They must not change who can reach this console."""
-    return variable.startswith(("BOARD_", "DJANGO_", "KAFKA_", "VALKEY_")) or variable.endswith("_URL")
+    return variable.startswith(("BOARD_", "DJANGO_", "KAFKA_", "TOKEN_", "VALKEY_")) or variable.endswith("_URL")

@@ -4,12 +4,11 @@ from django.urls import include, path
 from django.views.generic import RedirectView
 from django.views.i18n import set_language
 
-from board_web.console.urls import cluster_patterns
 from board_web.standalone import pages
 
 urlpatterns = [
     path("", RedirectView.as_view(pattern_name="console:map")),
-    path("", include((cluster_patterns, "console"))),
+    path("", include("board_web.console.cluster_urls")),
     path("language", set_language, name="language"),
     path("live", pages.no_updates),
 ]
