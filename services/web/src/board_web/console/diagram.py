@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, TOPICS, USER_TOPIC
+from django.conf import settings
 from tinykraft_cluster.progress import Progress, assess
 from tinykraft_cluster.samples import Sample, Window, latest_window, partition_name, partition_names
 from tinykraft_cluster.values import Cluster, Group, Partition, Position
@@ -109,9 +110,10 @@ def draw(cluster: Cluster, samples: Sequence[Sample], unsent: Mapping[str, int |
     ranking = _worst_first(cluster, samples)
     readers = sorted(ranking[:GROUPS_MAX], key=lambda reader: (-trouble_of(reader.progress), reader.group))
     verdicts = [verdict for reader in readers for verdict in reader.progress.partitions]
-    other_topics = dict.fromkeys(verdict.position.topic for verdict in verdicts if verdict.position.topic not in TOPICS)
+    own_topics = () if settings.CONSOLE_IS_STANDALONE else TOPICS
+    other_topics = dict.fromkeys(verdict.position.topic for verdict in verdicts if verdict.position.topic not in own_topics)
     existing_topics = {topic for topic, _ in cluster.partitions}
-    names = [*TOPICS, *(name for name in other_topics if name in existing_topics)]
+    names = [*own_topics, *(name for name in other_topics if name in existing_topics)]
     by_topic = {name: [verdict for verdict in verdicts if verdict.position.topic == name] for name in names}
     shown = sorted(names, key=lambda name: -_trouble_in(by_topic[name]))[:TOPICS_MAX]
     all_verdicts = (verdict for reader in ranking for verdict in reader.progress.partitions)
