@@ -25,7 +25,7 @@ def measure(seconds: int) -> Figures:
     with BrokerProcess() as broker:
         settings = {"bootstrap.servers": broker.bootstrap_servers}
         _create_topics_and_groups(AdminClient(settings), names)
-        producer = Producer(settings)
+        producer = Producer(settings | {"log_level": 0})  # It would report the stop of the broker.
         began = time.monotonic()
         with standalone_console(broker.bootstrap_servers) as (origin, pid):
             requests.get(f"{origin}/console", timeout=TIMEOUT_SECONDS).raise_for_status()
