@@ -10,6 +10,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.command_config is not None:
         command.append(arguments.command_config)
     environment = {name: value for name, value in os.environ.items() if not _configures_a_board(name)}
+    environment.setdefault("MALLOC_ARENA_MAX", "1")  # Otherwise glibc keeps a heap for each thread.
     os.execve(sys.executable, command, environment)
 
 

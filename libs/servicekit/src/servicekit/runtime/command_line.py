@@ -47,6 +47,14 @@ def import_rest_framework_without_extras() -> None:
     _import_without("rest_framework.compat", *REST_FRAMEWORK_EXTRAS)
 
 
+def save_memory() -> None:
+    """Call this before `django.setup`, in a long-running process that has no manage.py and serves no REST API."""
+    gc.set_threshold(ALLOCATIONS_BETWEEN_COLLECTIONS)
+    heap.trim_periodically()
+    _import_redis_without_opentelemetry()
+    import_rest_framework_without_extras()
+
+
 def _dump_stacks_on_signal() -> None:
     """Make SIGUSR2 write the stacks of all threads to standard error. The handler needs no GIL, so it works in a deadlock.
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import django
 from django.conf import settings
+from servicekit.runtime.command_line import save_memory
 from tinykraft_cluster.command_options import CannotConnect, checked_target
 
 HOST = "127.0.0.1"  # The console has no accounts, so other machines must not reach it.
@@ -24,6 +25,7 @@ def main(port: str, bootstrap_server: str, command_config: str | None = None) ->
     os.environ["DJANGO_SETTINGS_MODULE"] = "board_web.standalone.settings"
     settings.KAFKA_BOOTSTRAP_SERVERS = target.bootstrap_servers
     settings.CONSOLE_SECURITY = target.security
+    save_memory()
     django.setup()
     from board_web.standalone.server import serve  # noqa: PLC0415 - it imports models
 
