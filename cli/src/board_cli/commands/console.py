@@ -10,9 +10,10 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.command_config is not None:
         command.append(arguments.command_config)
     environment = {name: value for name, value in os.environ.items() if not _configures_a_board(name)}
+    environment.setdefault("MALLOC_ARENA_MAX", "1")  # Otherwise glibc keeps a heap for each thread.
     os.execve(sys.executable, command, environment)
 
 
 def _configures_a_board(variable: str) -> bool:
     """A shell may have the variables of a board, such as its public URL. They must not change who can reach this console."""
-    return variable.startswith(("BOARD_", "DJANGO_", "KAFKA_", "VALKEY_")) or variable.endswith("_URL")
+    return variable.startswith(("BOARD_", "DJANGO_", "KAFKA_", "TOKEN_", "VALKEY_")) or variable.endswith("_URL")
