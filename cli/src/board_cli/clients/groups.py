@@ -32,7 +32,7 @@ def cluster_snapshot(servers: str, timeout_seconds: float = REQUEST_TIMEOUT_SECO
     return asyncio.run(take_snapshot(servers, timeout_seconds, with_seconds=with_seconds, security=security))
 
 
-def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> list[Position]:
+def group_positions(bootstrap_servers: str, *, with_seconds: bool = False, with_share_groups: bool = False) -> list[Position]:
     """Return each group's offsets and lag per assigned or committed partition. `with_seconds` adds the lag in time."""
     for _ in attempts(TIMEOUT_SECONDS, POLL_SECONDS):
         try:
@@ -42,7 +42,8 @@ def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> li
         # A user's topic with one replica has no leader while that broker is down. This must not hide the lag of all others.
         needed = {key: state for key, state in snapshot.partitions.items() if state.leader is not None or state.topic in TOPICS}
         if replace(snapshot, partitions=needed).lag_is_known:  # Otherwise retry, and raise BrokerSilent at the timeout.
-            return [position for group in snapshot.groups.values() for position in group.positions]
+            groups = {**snapshot.groups, **snapshot.share_groups} if with_share_groups else snapshot.groups
+            return [position for group in groups.values() for position in group.positions]
     raise BrokerSilent("some groups or the ends of their partitions cannot be read now; try again in a moment")
 
 

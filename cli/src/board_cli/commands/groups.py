@@ -67,7 +67,8 @@ def run(arguments: argparse.Namespace) -> int:
     elif as_json:
         asyncio.run(_print_json(polls))
     elif security is None:
-        _print_positions(group_positions(servers, with_seconds=True), group_id)
+        # The board's task queues are share groups. They would crowd the table, so a share group is shown when it is named.
+        _print_positions(group_positions(servers, with_seconds=True, with_share_groups=group_id is not None), group_id)
     else:
         _print_positions(asyncio.run(_visible_positions(polls)), group_id=None)  # The polls have only the wanted group.
     return 0

@@ -38,7 +38,7 @@ class Cause(StrEnum):
 
 # These causes need somebody's attention, even if the status alone does not.
 _FAULTS = (Cause.NO_COMMIT, Cause.OPEN_TRANSACTION, Cause.RECORDS_DELETED, Cause.TOPIC_MISSING, Cause.OFFSET_PAST_END)
-_BEST_TO_WORST = (
+_BEST_TO_WORST: tuple[Status | Cause, ...] = (
     Status.CAUGHT_UP,
     Status.UNKNOWN,
     Status.CATCHING_UP,

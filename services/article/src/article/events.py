@@ -5,6 +5,8 @@ of the version counter by which consumers order the event. `reading` is who may 
 of the moderation log.
 """
 
+from typing import cast
+
 from board_events import article as types
 from board_events.fields import poll_text, post_attributes, post_texts
 from board_rules.decisions.models import Decision
@@ -58,7 +60,7 @@ def deleted(article: Article | Tombstone) -> NewEvent:
 
 
 def _hidden(article: Article) -> NewEvent:
-    data: types.Hidden = {**_removed(article), "reason": article.hidden_reason}
+    data = cast("types.Hidden", {**_removed(article), "reason": article.hidden_reason})
     if is_imported(article.id):  # An account may take it over while it is hidden.
         data["writer_id"] = str(article.writer_id)
     return NewEvent(types.HIDDEN, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))

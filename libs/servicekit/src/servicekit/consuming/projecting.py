@@ -83,7 +83,8 @@ class Projecting:
         assert effect.step is not None and effect.event_ms is not None
         # A subclass of the store may override `apply` without the parameter `needs`.
         options = {} if self._projection.entry_keys is None else {"needs": effect.needs}
-        self.store.apply(effect.step, *effect.aggregate, effect.decide, effect.event_ms, **options)
+        kind, aggregate_id = effect.aggregate
+        self.store.apply(effect.step, kind, aggregate_id, effect.decide, effect.event_ms, **options)
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         """Apply events that were read from Kafka, in their order and in one transaction. Each partition has one of `steps`."""
