@@ -89,9 +89,10 @@ def test_consumer_that_was_blocked_before_the_first_sample_becomes_stuck(logs_at
     assert progress_after(seconds, logs_at, ages=[age]).status == Status.STUCK
 
 
-@pytest.mark.parametrize("state", ["Stable", "Empty"])
-@pytest.mark.parametrize("seconds", [60, 75, 89])
-def test_rare_commits_give_a_steady_rate_also_without_members(state, seconds):
+@pytest.mark.parametrize(("state", "commits"), [("Stable", 2), ("Empty", 3)])
+@pytest.mark.parametrize("seconds_after", [0, 15, 29])
+def test_rare_commits_give_a_steady_rate_also_without_members(state, commits, seconds_after):
+    seconds = 30 * commits + seconds_after
     progress = progress_after(seconds, lambda second: [(second // 30 * 300, second * 10)], state_at=lambda second: state)
     assert (progress.status, progress.consumed_per_second) == (Status.CAUGHT_UP, 10)
 
@@ -103,7 +104,7 @@ def test_rare_commits_give_a_steady_rate_also_without_members(state, seconds):
         (lambda second: [(None, second), (second, second)], {}, Status.STUCK, Cause.NO_COMMIT),
         (lambda second: [(100, 1000)], {"log_start": 1000}, Status.CAUGHT_UP, Cause.RECORDS_DELETED),
         (lambda second: [(1_000_000, 512)], {}, Status.UNKNOWN, Cause.OFFSET_PAST_END),
-        (lambda second: [(min(second, 9), second)], {"last_stable": 9}, Status.STUCK, Cause.OPEN_TRANSACTION),
+        (lambda second: [(min(second, 9), second)], {"last_stable": 9}, Status.UNKNOWN, Cause.OPEN_TRANSACTION),
         (lambda second: [(min(second, 8), second)], {"last_stable": 9}, Status.STUCK, Cause.BLOCKED),
         (lambda second: [(7, 9), (50 * second, 50 * second + 3)], {}, Status.STUCK, Cause.BLOCKED),
     ],

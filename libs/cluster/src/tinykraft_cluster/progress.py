@@ -8,13 +8,14 @@ One lag figure cannot tell that, because a healthy group on a busy topic always 
 4. It gives the group the status of its worst partition.
 """
 
+import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from tinykraft_cluster.evidence import COMMIT_SECONDS, NO_OWNER, WINDOW_MS, Checkpoint, Evidence, Track, advance
-from tinykraft_cluster.rhythm import COLD_TIMEOUT_MS, rhythm_of, timeout_after, usual_wait_ms
+from tinykraft_cluster.rhythm import COLD_TIMEOUT_MS, rhythm_of, timeout_after, usual_waits_ms
 from tinykraft_cluster.samples import SPAN_MIN_MS, Sample, Window, evidence_of, latest_window, partition_name, reading_of
 from tinykraft_cluster.values import REBALANCING_STATES, SHARE, Group, Position, total_lag
 from tinykraft_cluster.verdicts import Cause, Status, Verdict, severity_of
@@ -31,6 +32,14 @@ _DEFAULT_WAIT_MS = 30_000
 _PAST_END_MS = 3000
 # A partition waits at most this long for its member to read another's backlog.
 _BUSY_MAX_MS = 300_000
+# A transaction may stay open for a minute, which is the default of `transaction.timeout.ms`.
+_TRANSACTION_MAX_MS = 65_000
+# Offsets that have moved this often without members show a consumer. Fewer moves may be somebody's resets.
+_UNOWNED_COMMITS_MIN = 3
+# A healthy consumer's commits may trail its reading by this much, for example if it commits the batch before the present one.
+_TRAILING_SECONDS = 15
+# Such a consumer's rates count as equal if they differ by no more than this fraction.
+_RATE_TOLERANCE = 0.2
 
 _Finding = tuple[Status, Cause | None]
 
@@ -163,7 +172,8 @@ class _Assessment:
             return Verdict(position, status, cause, deleted_unread=deleted)
         left_ms = self._timeout_ms(position, track) - track.waited_ms
         stuck_in_seconds = left_ms / 1000 if status == Status.UNKNOWN and left_ms > 0 else None
-        return Verdict(position, status, cause, track.waited_ms / 1000, stuck_in_seconds, deleted)
+        waited_ms = track.waited_ms + (track.inherited_wait_ms or 0)
+        return Verdict(position, status, cause, waited_ms / 1000, stuck_in_seconds, deleted)
 
     def _judge_group(self) -> _Finding | None:
         """Return what holds for all partitions if no consumer is reading, or else None."""
@@ -174,9 +184,9 @@ class _Assessment:
         # A consumer that uses `assign()` commits without joining the group, so only its commits show that it runs.
         moved = [track for track in self.tracks.values() if track.unowned_commits]
         if not any(self._is_moving(track) for track in moved):
-            has_stopped = any(track.unowned_commits > 1 and track.reading.unread for track in moved)
+            has_stopped = any(track.unowned_commits >= _UNOWNED_COMMITS_MIN and track.reading.unread for track in moved)
             return Status.NO_MEMBERS, Cause.COMMITS_STOPPED if has_stopped else None
-        if all(track.unowned_commits == 1 for track in moved):
+        if all(track.unowned_commits < _UNOWNED_COMMITS_MIN for track in moved):
             return Status.NO_MEMBERS, Cause.OFFSETS_MOVED
         return None
 
@@ -191,7 +201,8 @@ class _Assessment:
             return Status.UNKNOWN, Cause.MEASURING
         if not reading.unread:
             return Status.CAUGHT_UP, None
-        if track.waited_ms < self._timeout_ms(position, track):
+        # A commit that was overdue before a restart stays overdue.
+        if max(track.waited_ms, track.inherited_wait_ms or 0) < self._timeout_ms(position, track):
             return self._judge_lag(position, track)
         if not reading.is_held and self._is_member_busy(track):
             return Status.UNKNOWN, Cause.BUSY_MEMBER
@@ -220,15 +231,17 @@ class _Assessment:
         """Return the wait after which a partition is stuck."""
         if self._is_interval_known:
             return self.rhythm.timeout_ms
+        transaction_ms = _TRANSACTION_MAX_MS if track.reading.is_held else 0
         if self.rhythm.wait_ms is None:
             # The record's age suggests that the wait began long before the first sample. That does not hold for a new member.
             is_old = (position.seconds_behind or 0) * 1000 > COLD_TIMEOUT_MS
-            is_first_wait = not track.restarts and not track.checkpoints
-            return _DEFAULT_WAIT_MS if is_old and is_first_wait else COLD_TIMEOUT_MS
+            is_new_member = track.inherited_wait_ms is not None and track.inherited_wait_ms < _DEFAULT_WAIT_MS
+            is_first_wait = not is_new_member and not track.checkpoints
+            return max(_DEFAULT_WAIT_MS, transaction_ms) if is_old and is_first_wait else COLD_TIMEOUT_MS
         lock_ms = _DEFAULT_WAIT_MS if self._group.type == SHARE else 0
         # This partition's member may commit more rarely than the others.
-        own_timeout_ms = timeout_after(usual_wait_ms(track.waits_ms)) if len(track.waits_ms) > 1 else 0
-        return max(self.rhythm.timeout_ms, own_timeout_ms, lock_ms)
+        own_timeout_ms = timeout_after(max(usual_waits_ms(track))) if len(track.waits_ms) > 1 else 0
+        return max(self.rhythm.timeout_ms, own_timeout_ms, lock_ms, transaction_ms)
 
     def _is_on_time(self, track: Track) -> bool:
         return track.waited_ms <= (self.rhythm.wait_ms or 0) + COMMIT_SECONDS * 1000
@@ -240,12 +253,15 @@ class _Assessment:
             return False
         # A backlog that began after this commit was due does not explain its absence.
         due_at_ms = track.at_ms - track.waited_ms + self.rhythm.timeout_ms
-        return any((other.backlog_since_ms or 0) <= due_at_ms for other in self._backlogs[track.reading.owner])
+        # Nor does a backlog beside which this partition kept up for a while.
+        kept_up_at_ms = track.backlog_since_ms or track.committed_at_ms or 0
+        earliest_ms = kept_up_at_ms - self.rhythm.timeout_ms
+        return any(earliest_ms <= (other.backlog_since_ms or 0) <= due_at_ms for other in self._backlogs[track.reading.owner])
 
     def _rates(self, name: str, track: Track, window: Window | None) -> _Rates | None:
         """Measure from commit to commit, because a fixed window holds sometimes more commits and sometimes fewer."""
-        is_read = self._group.member_count != 0 or track.unowned_commits > 1
-        rates = _between(_backlog_checkpoints(track)) or _between(track.checkpoints)
+        is_read = self._group.member_count != 0 or track.unowned_commits >= _UNOWNED_COMMITS_MIN
+        rates = _backlog_rates(track) or _between(track.checkpoints)
         if rates is not None and rates.consumed and is_read and self._is_on_time(track):
             return rates
         if window is None:
@@ -269,7 +285,7 @@ def _tracks(group: Group, evidence: Evidence) -> dict[str, Track]:
         elif track.reading.owner == NO_OWNER != reading.owner:  # A member has joined since the last sample.
             track = advance(track, track.at_ms, reading)
         elif track.reading.committed != reading.committed:  # The group has committed since then.
-            track = track._replace(reading=reading, waiting_since_ms=None)
+            track = track._replace(reading=reading, waiting_since_ms=None, inherited_wait_ms=None)
         tracks[_name(position)] = track
     return tracks
 
@@ -286,18 +302,37 @@ def _is_new(position: Position, track: Track) -> bool:
 
 def _trend(track: Track) -> _Finding:
     """Decide whether a backlog shrinks. Growth must last for a whole window, so that one burst of records is no alarm."""
-    checkpoints = _backlog_checkpoints(track)
-    rates = _between(checkpoints)
+    rates = _backlog_rates(track)
     if rates is None:
         return Status.UNKNOWN, Cause.MEASURING
+    first, *_, last = _backlog_checkpoints(track)
+    is_trailing = last.lag <= rates.consumed * _TRAILING_SECONDS
+    if is_trailing and math.isclose(rates.consumed, rates.produced, rel_tol=_RATE_TOLERANCE):
+        return Status.CAUGHT_UP, None
     if rates.consumed > rates.produced:
         return Status.CATCHING_UP, None
-    first, last = checkpoints[0], checkpoints[-1]
     # Two rare commits may each fall into a burst. What they leave is then little compared with what was read between them.
-    is_small = last.end - last.committed < (last.committed - first.committed) / 3
-    if is_small or last.at_ms - first.at_ms < WINDOW_MS:
+    is_small = last.lag < (last.committed - first.committed) / 3
+    if is_trailing or is_small or last.at_ms - first.at_ms < WINDOW_MS:
         return Status.UNKNOWN, Cause.MEASURING
     return Status.FALLING_BEHIND, None
+
+
+def _backlog_rates(track: Track) -> _Rates | None:
+    """Return the latest rates in a backlog. If records come in bursts, their rate is the average from one burst to the next."""
+    rates = _between(_backlog_checkpoints(track))
+    if rates is None or len(track.troughs) < 2:
+        return rates
+    earlier, later = track.troughs
+    last = track.checkpoints[-1]
+    period_ms = later.at_ms - earlier.at_ms
+    elapsed_ms = last.at_ms - later.at_ms
+    has_bursts = period_ms >= WINDOW_MS and elapsed_ms < 2 * period_ms
+    if not has_bursts:
+        return rates
+    previous_rate = (later.end - earlier.end) * 1000 / period_ms
+    present_rate = (last.end - later.end) * 1000 / max(period_ms, elapsed_ms)
+    return _Rates(max(previous_rate, present_rate), rates.consumed)
 
 
 def _backlog_checkpoints(track: Track) -> list[Checkpoint]:

@@ -4,7 +4,7 @@ Kafka does not report a consumer's commit interval, and a commit is visible only
 from the waits that were seen: the time from a record's arrival to the next change of the committed offset.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from typing import NamedTuple
 
 from tinykraft_cluster.evidence import Track
@@ -15,7 +15,7 @@ TIMEOUT_MIN_MS = 10_000
 COLD_TIMEOUT_MS = 135_000
 # The accepted chance that all the waits seen so far were much shorter than the commit interval.
 RISK = 0.01
-# Among fewer waits than this, an outage cannot be told from the rhythm.
+# Among fewer waits than this, a single long one may be the rhythm.
 ENOUGH_WAITS = 6
 
 
@@ -30,11 +30,11 @@ def rhythm_of(tracks: Collection[Track], interval_ms: int | None = None) -> Rhyt
     """Return the rhythm of the partitions with the most commits. `interval_ms` is the commit interval, if it is known."""
     count = max((len(track.waits_ms) for track in tracks), default=0)
     busiest = [track for track in tracks if len(track.waits_ms) == count]
-    wait_ms = max((usual_wait_ms(track.waits_ms) for track in busiest), default=0)
+    wait_ms = max((wait_ms for track in busiest for wait_ms in usual_waits_ms(track)), default=None)
     if interval_ms is not None:
-        wait_ms = max(wait_ms, interval_ms) if count >= ENOUGH_WAITS else interval_ms
+        wait_ms = max(wait_ms or 0, interval_ms) if count >= ENOUGH_WAITS else interval_ms
         return Rhythm(wait_ms, timeout_after(wait_ms))
-    if count == 0:
+    if wait_ms is None:
         return Rhythm(None, COLD_TIMEOUT_MS)
     # A rare record may arrive just before a commit, so a few short waits prove little. The chance that `count` waits all stay
     # below a fraction of the interval is that fraction to the power of `count`. Waits are measured to about a second.
@@ -50,9 +50,13 @@ def timeout_after(wait_ms: int) -> int:
     return max(TIMEOUT_MIN_MS, 2 * wait_ms + MARGIN_MS)
 
 
-def usual_wait_ms(waits_ms: Sequence[int]) -> int:
-    """Return the longest wait, unless it is far above all others: that was an outage, and must not hide the next one."""
-    if len(waits_ms) < ENOUGH_WAITS:
-        return max(waits_ms, default=0)
-    *_, second, longest = sorted(waits_ms)
-    return second if longest > timeout_after(second) else longest
+def usual_waits_ms(track: Track) -> list[int]:
+    """Return the waits without the longest, if that was a hang. A hang must not hide the next one."""
+    if not track.waits_ms:
+        return []
+    *others, longest = sorted(track.waits_ms)
+    is_confirmed = longest <= timeout_after(max(others, default=0))
+    # The commit interval is no longer than the time between any two commits.
+    limit_ms = min(COLD_TIMEOUT_MS, timeout_after(track.shortest_gap_ms or COLD_TIMEOUT_MS))
+    is_plausible = len(track.waits_ms) < ENOUGH_WAITS and longest <= limit_ms
+    return [*others, longest] if is_confirmed or is_plausible else others

@@ -119,9 +119,15 @@ def evidence_of(group_id: str, samples: Sequence[Sample]) -> Evidence:
 
 def _advanced(evidence: Evidence, sample: Sample, group_id: str) -> Evidence:
     group = sample.groups.get(group_id)
-    readings = {} if group is None else _readings(sample, group)
+    readings: Mapping[str, Reading | None] = {} if group is None else _readings(sample, group)
+    if not readings:
+        readings = dict.fromkeys(evidence.tracks)
+    elif group is not None and not group.is_stable:
+        # A partition without a commit is listed only while it is assigned, but its track has to outlast a restart.
+        uncommitted = [name for name, track in evidence.tracks.items() if track.reading.committed is None]
+        readings = {**dict.fromkeys(uncommitted), **readings}
     tracks = {}
-    for name, reading in (readings or dict.fromkeys(evidence.tracks)).items():
+    for name, reading in readings.items():
         track = evidence.tracks.get(name)
         if reading is not None:
             tracks[name] = advance(track, sample.at_ms, reading)

@@ -27,7 +27,7 @@ class Cause(StrEnum):
     OFFSET_PAST_END = "offset_past_end"  # The committed offset is after the end of the log.
     TOPIC_MISSING = "topic_missing"  # A topic does not exist, or this client may not describe it.
     COMMITS_STOPPED = "commits_stopped"  # A consumer that committed without joining the group has stopped or is blocked.
-    OFFSETS_MOVED = "offsets_moved"  # The offsets moved once without members, by a reset or by such a consumer.
+    OFFSETS_MOVED = "offsets_moved"  # The offsets moved once or twice without members, by resets or by such a consumer.
     COMPACTED = "compacted"  # The topic is compacted, so fewer records may wait than the lag says.
     BUSY_MEMBER = "busy_member"  # The member is reading the backlog of another partition.
     AWAITING_COMMIT = "awaiting_commit"  # Records wait, and the next commit is not overdue yet.

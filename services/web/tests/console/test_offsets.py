@@ -1,15 +1,18 @@
 """The history of offsets in a real Valkey, and the diagram, the group's page and the REST API that show it."""
 
+import asyncio
 import random
 import re
 import time
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 from board_web.console import diagram, snapshot_store, snapshots, topic_pages
 from board_web.console.offsets import recorder, store
 from board_web.console.offsets.recorder import Recorder
 from board_web.console.offsets.series import History
+from board_web.console.sampler import Sampler
 from board_web.console.snapshots import Snapshot
 from board_web.console.templatetags.console import lag_line
 from board_web.console.templatetags.progress import cause_label
@@ -17,6 +20,7 @@ from django.template.loader import render_to_string
 from django.urls import reverse
 from django.utils import translation
 from tinykraft_cluster.progress import Cause, Progress, Status
+from tinykraft_cluster.snapshots import NoResponse
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position
 
 pytestmark = pytest.mark.full
@@ -145,6 +149,23 @@ def test_group_without_a_chart_has_a_status_that_survives_a_restart(record, gues
     record({-20: cluster((55, 60)), 0: cluster((55, 60))})
     [group] = guest.client.get("/v1/console/groups").json()["items"]
     assert group["progress"]["partitions"] == [{"topic": "orders", "partition": 0, "status": "stuck", "cause": "blocked"}]
+
+
+def test_outage_of_the_cluster_does_not_count_as_waiting(record, valkey):
+    snapshot = record({-63: cluster((7, 9)), -60: cluster((7, 9))})
+    watch = AsyncMock()
+    watch.snapshot.side_effect = NoResponse("refused")
+    outage = asyncio.run(Sampler(valkey=valkey)._take_snapshot(watch))
+    back_at_ms = outage.at_ms + 1000
+    Recorder(valkey).record(back_at_ms, snapshot.cluster)
+    evidence = store.latest_evidence(valkey, back_at_ms, back_at_ms).evidence
+    assert evidence[GROUP].tracks["orders-0"].waited_ms == 4000
+
+
+def test_stored_evidence_remembers_earlier_bursts(record, guest):
+    record({second - 80: cluster((5 * second, (second // 30 + 1) * 300)) for second in range(0, 81, 5)})
+    [group] = guest.client.get("/v1/console/groups").json()["items"]
+    assert group["progress"]["status"] == "falling_behind"
 
 
 @pytest.mark.parametrize("cause", Cause)

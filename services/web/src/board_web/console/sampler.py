@@ -119,8 +119,10 @@ class Sampler:
         if self._last is None:
             self._last = self._last_stored()
         now_ms = int(time.time() * 1000)
-        if cluster is not None:
-            with suppress(RedisError):  # A full Valkey leaves a gap in the history, but must not stop the status line.
+        with suppress(RedisError):  # A full Valkey leaves a gap in the history, but must not stop the status line.
+            if cluster is None:
+                self._recorder.record_outage(now_ms)
+            else:
                 self._recorder.record(now_ms, cluster)
         return next_snapshot(self._last, now_ms, cluster, hangs=hangs)
 

@@ -67,6 +67,11 @@ class Recorder:
             self._store(replace(sample, groups=charted, evidence={}), due)
         store.add_markers(self._valkey, markers)
 
+    def record_outage(self, at_ms: int) -> None:
+        """Note that no broker responds, so that this time does not count as a wait for a commit. The charts get a gap."""
+        self._last_sample = self._sample(at_ms, Cluster())
+        store.add_evidence(self._valkey, self._last_sample)
+
     def _sample(self, at_ms: int, cluster: Cluster) -> Sample:
         """Sample every group. After a restart, the stored evidence is continued, so that no rhythm has to be learned again."""
         previous = self._last_sample or store.latest_evidence(self._valkey, at_ms - store.DAY_SECONDS * 1000, at_ms)

@@ -93,8 +93,12 @@ def _decode_evidence(data: bytes) -> Sample:
     return Sample(at_ms, {}, {}, evidence=evidence)
 
 
-def _track(at_ms: int, reading: Any, checkpoints: Any, waits_ms: Any, *other_fields: Any) -> Track:
-    return Track(at_ms, Reading(*reading), tuple(map(Checkpoint._make, checkpoints)), tuple(waits_ms), *other_fields)
+def _track(at_ms: int, reading: Any, checkpoints: Any, waits_ms: Any, troughs: Any, *other_fields: Any) -> Track:
+    return Track(at_ms, Reading(*reading), _checkpoints(checkpoints), tuple(waits_ms), _checkpoints(troughs), *other_fields)
+
+
+def _checkpoints(rows: Any) -> tuple[Checkpoint, ...]:
+    return tuple(map(Checkpoint._make, rows))
 
 
 def add_markers(client: Redis, markers: Iterable[Marker]) -> None:
