@@ -23,6 +23,7 @@ CLIENT_ID = "tinykraft-cluster"
 IN_FLIGHT_MAX = 16  # All queries of a snapshot to one broker go out together, in one packet.
 # The size of each connection's cache of decoded responses, and of the largest response that is cached.
 RESPONSES_CACHED, CACHED_RESPONSE_BYTES_MAX = 16, 1 << 20
+_RESULTS_CACHED = 40  # Enough for the queries of one snapshot. More would only keep outdated offsets in memory.
 # `Exchange` (the protocol's state machine, without I/O) requires a deadline for each request, but none is enforced here.
 NO_DEADLINE_MS = 0
 # Login messages contain secrets and never repeat, so they are not cached.
@@ -41,7 +42,7 @@ class Connection(asyncio.Protocol):
     def __init__(
         self, host: str, port: int, on_lost: Callable[[], None] = lambda: None, security: ClientSecurity = PLAINTEXT
     ) -> None:
-        self.cache = IdentityCache()
+        self.cache = IdentityCache(_RESULTS_CACHED)
         self._address = host, port
         self._on_lost = on_lost
         self._security = security

@@ -12,7 +12,7 @@ from typing import Self
 from board_web.console.snapshot_store import Stored
 
 SNAPSHOTS_KEPT_MS = 600_000
-SNAPSHOTS_BYTES_MAX = 8 << 20
+SNAPSHOTS_BYTES_MAX = 4 << 20
 Bound = int | str  # A score, "-inf" or "+inf". After "(", the score itself is excluded.
 
 

@@ -27,7 +27,7 @@ from board_web.console import memory_store, snapshot_store
 LAG_SECONDS = 5
 LAGS_MAX = 120
 CURRENT_MS = 3000  # An older snapshot no longer counts as current.
-DECODED = 4  # How many decoded snapshots are cached.
+DECODED = 2  # How many decoded snapshots are cached.
 
 
 @dataclass(frozen=True)
