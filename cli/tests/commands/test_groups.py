@@ -13,7 +13,7 @@ from tinykraft_cluster.values import Position
 def shown(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], rows: list[Position]) -> list[list[str]]:
     """Run the command as if the broker had reported `rows`, and return the words of each printed line."""
     monkeypatch.setattr(groups, "require_running", lambda data: (Layout(data), State(1, 8000)))
-    monkeypatch.setattr(groups, "group_positions", lambda bootstrap_servers, with_seconds: rows)
+    monkeypatch.setattr(groups, "group_positions", lambda bootstrap_servers, **options: rows)
     assert groups.run(argparse.Namespace(data=Path("/data"))) == 0
     return [line.split() for line in capsys.readouterr().out.splitlines()]
 

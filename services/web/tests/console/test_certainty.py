@@ -11,7 +11,7 @@ pytestmark = pytest.mark.full
 QUORUM = Quorum(1, 1, tuple(Voter(node, 50, 0) for node in (1, 2, 3)))
 # "All partitions are in sync", "not in sync: 0", "all in sync"; and "lag now: 0", "no lag".
 IN_SYNC = ("모든 파티션의 복제본이 동기화되었습니다", "동기화 안 됨 0", "모두 동기화됨")
-NO_LAG = ("지금 0", "readers 랙 없음", "7 ✓")
+NO_LAG = ("지금 0", "· 랙 없음", "7 ✓")
 UNCONFIRMED = "1,2,3 (확인 안 됨)"  # The ISR, "unconfirmed".
 
 
