@@ -23,6 +23,7 @@ from django.http import HttpResponse
 from django.test import Client
 from redis import RedisError
 from rest_framework.exceptions import ValidationError
+from rest_framework.fields import CharField
 from service_suite import client_of, private_key, token
 from servicekit.rest import revocations
 from servicekit.rest.fields import ID_MAX
@@ -197,6 +198,20 @@ def test_a_body_may_name_only_the_caller_as_its_writer_even_for_staff() -> None:
     assert (refusal.value.field, refusal.value.code) == ("writer_id", "not_caller")
     assert refusal.value.problem == f"the token belongs to user {KIM.id}, not 7; send the token of the user who acts"
     assert reader_of(SimpleNamespace(user=object())) is None
+
+
+def test_a_reused_serializer_reads_each_body_as_a_new_one_does() -> None:
+    class NoteInput(WriterInput):
+        text = CharField(max_length=3, required=False)
+
+    def outcome(body: object, *, reuse: bool) -> object:
+        try:
+            return NoteInput.read(SimpleNamespace(user=KIM, data=body), reuse=reuse)
+        except ValidationError as error:
+            return error.get_full_details()
+
+    for body in ({"text": "one"}, {}, {"text": "too long", "writer_id": "kim"}, {"text": "two"}, None, [], "text"):
+        assert outcome(body, reuse=True) == outcome(body, reuse=False)
 
 
 @pytest.mark.parametrize("stored", [RedisError("away"), None], ids=["Valkey is down", "Valkey has no list"])

@@ -97,12 +97,12 @@ def article_create(
         earlier_article = claim(request_key, caller_id=by.id, new_id=article_id, given=request_data, find=article_find)
         if earlier_article is not None:  # An earlier request with this key has created the article.
             return earlier_article
-        board = Board.objects.filter(id=board_id).first()
+        board = Board.objects.filter(id=board_id).values("slug", "staff_only").first()
         scope = audiences.scope(audience_of(by))
         if board is None or not scope.may_read_board(board_id):
             raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
-        if board.staff_only and not by.is_staff:
-            raise PermissionDenied(f"only staff may write on the board {board.slug}")
+        if board["staff_only"] and not by.is_staff:
+            raise PermissionDenied(f"only staff may write on the board {board['slug']}")
         polls.require_allowed(None, poll)
         limits.count(by, "posts")  # The rate limit.
         article = Article.objects.create(
@@ -266,7 +266,7 @@ def like_set(*, article_id: int, user_id: int, liked: bool, by: Caller | None = 
     Raises NotFound if there is no such article or `by` may not read its board, and PermissionDenied if it is hidden.
     """
     with unit_of_work():
-        article = article_for_update(article_id)
+        article = article_for_update(article_id, only=("board_id", "hidden_reason", "like_count", "like_version"))
         if by is not None:
             audiences.require_readable(article, by)
         if article.hidden_reason:
@@ -339,12 +339,14 @@ def _write_like_row(article: Article, user_id: int, *, liked: bool) -> bool:
     return Like.objects.filter(article=article, user_id=user_id).delete()[0] > 0
 
 
-def article_for_update(article_id: int) -> Article:
+def article_for_update(article_id: int, *, only: tuple[str, ...] = ()) -> Article:
     """Load an article and lock its row until the transaction ends. Raises NotFound if there is no such article.
 
     On SQLite `select_for_update` does nothing. There `unit_of_work` already holds the write lock of the whole database.
+    `only` names the fields to load now, as in `QuerySet.only`. By default all are loaded.
     """
+    query = Article.objects.only(*only) if only else Article.objects.all()
     try:
-        return Article.objects.select_for_update().get(id=article_id)
+        return query.select_for_update().get(id=article_id)
     except Article.DoesNotExist:
         raise NotFound(f"article not found: {article_id}") from None

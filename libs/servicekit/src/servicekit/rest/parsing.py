@@ -41,12 +41,16 @@ def body_of(request: Request, serializer: type[Serializer[Any]]) -> Mapping[str,
 
 @lru_cache(CACHE_SIZE)
 def _read(text: str, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    return MappingProxyType(_reader(serializer).run_validation(QueryDict(text).dict()))
+    return MappingProxyType(shared(serializer).run_validation(QueryDict(text).dict()))
 
 
 @cache
-def _reader(serializer: type[Serializer[Any]]) -> Serializer[Any]:
-    """One serializer for all requests: creating its fields costs more than parsing a query, which leaves no state in it."""
+def shared(serializer: type[Serializer[Any]]) -> Serializer[Any]:
+    """Return one instance of the serializer for all requests, because creating its fields costs more than using them.
+
+    Call only `run_validation` and `to_representation`, which leave no state in it. It has no `context`, `instance` or
+    `initial_data`.
+    """
     return serializer()
 
 

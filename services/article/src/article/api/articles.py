@@ -27,7 +27,7 @@ from servicekit.rest import etags, service_key
 from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of, require_own_id
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
-from servicekit.rest.parsing import body_of, query_of
+from servicekit.rest.parsing import body_of, query_of, shared
 from servicekit.rest.problems import Conflict
 
 from article import selectors, services, withdrawing
@@ -219,9 +219,9 @@ class ArticlesView(APIView):
     )
     def post(self, request: Request) -> Response:
         """Write an article."""
-        fields = ArticleCreateInput.read(request)
+        fields = ArticleCreateInput.read(request, reuse=True)
         article = services.article_create(by=caller_of(request), request_key=idempotency.key_of(request), **fields)
-        return etags.respond(request, ArticleOutput(article).data, status.HTTP_201_CREATED)
+        return etags.respond(request, shared(ArticleOutput).to_representation(article), status.HTTP_201_CREATED)
 
     @extend_schema(operation_id="articles_list", parameters=[ArticleListQuery], responses=ArticleListOutput)
     def get(self, request: Request) -> Response:
@@ -294,7 +294,7 @@ class AccessView(APIView):
         # A client of an older release ignores `private`, and takes a missing article for deleted. `hidden` makes it refuse.
         private_access = {"hidden": True, "locked": False, "readable": False, "private": True}
         items += [{"id": article_id, **private_access} for article_id in sorted(set(ids) - ids_in_scope)]
-        return Response(AccessListOutput({"items": items}).data)
+        return Response(shared(AccessListOutput).to_representation({"items": items}))
 
 
 def _access(request: Request, article: Article) -> dict[str, Any]:
@@ -428,4 +428,5 @@ class UserLikeView(MyLikeView):
 
 
 def _like(request: Request, article: Article, *, liked: bool) -> Response:
-    return Response({**LikesOutput(article).data, "user_id": str(caller_of(request).id), "liked": liked})
+    likes = shared(LikesOutput).to_representation(article)
+    return Response({**likes, "user_id": str(caller_of(request).id), "liked": liked})

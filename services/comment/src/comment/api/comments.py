@@ -26,7 +26,7 @@ from servicekit.rest import etags
 from servicekit.rest.fields import ID_MAX, IdField, IdInputField, IdsField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed
-from servicekit.rest.parsing import query_of
+from servicekit.rest.parsing import query_of, shared
 from servicekit.rest.problems import Conflict, NotFound
 
 from comment import paging, selectors, services
@@ -137,6 +137,8 @@ class CountsQuery(serializers.Serializer[Any]):
 
 def for_caller(request: Request, output: type[serializers.Serializer[Any]], found: Any) -> Any:
     """Serialize comments as this caller may see them."""
+    if isinstance(found, Comment) and not found.hidden_reason:  # It looks the same to everybody, so it needs no context.
+        return shared(output).to_representation(found)
     return output(found, context={"reader": reader_of(request)}).data
 
 
@@ -175,7 +177,7 @@ class CommentsView(APIView):
         404 for an article that never existed, 410 for a deleted one, 403 for a hidden one, and for members also for a locked one.
         A retry returns the saved comment even if the article has been locked or hidden since.
         """
-        fields = CommentCreateInput.read(request)
+        fields = CommentCreateInput.read(request, reuse=True)
         caller = caller_of(request)
         request_key = idempotency.key_of(request)
         try:
