@@ -511,4 +511,4 @@ def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_statements_of_a_comment(client: Client, database: object) -> None:
     create(client)
-    assert len(statements_of(lambda: create(client))) == 7
+    assert len(statements_of(lambda: create(client))) == 6
