@@ -20,9 +20,9 @@ LABELS = {
     Status.UNKNOWN: ("?", gettext_lazy("Unknown")),
 }
 _CAUSE_LABELS = {
-    Cause.BLOCKED: gettext_lazy("commit overdue"),
+    Cause.BLOCKED: gettext_lazy("blocked at a record"),
     Cause.UNASSIGNED: gettext_lazy("unassigned partition"),
-    Cause.OPEN_TRANSACTION: gettext_lazy("behind an open transaction"),
+    Cause.OPEN_TRANSACTION: gettext_lazy("open transaction"),
     Cause.NO_COMMIT: gettext_lazy("never committed"),
     Cause.RECORDS_DELETED: gettext_lazy("records deleted unread"),
     Cause.OFFSET_PAST_END: gettext_lazy("offset past the end"),
