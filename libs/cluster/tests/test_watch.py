@@ -191,3 +191,13 @@ def test_racks_a_separate_controller_and_a_reassignment_are_seen() -> None:
         admin.create_topics([NewTopic("orders", 1, replica_assignment=[[old]])])["orders"].result(TIMEOUT_SECONDS)
         cluster.kill(new)
         watching(cluster.bootstrap_servers, scenario, TIMEOUT_SECONDS)
+
+
+def test_cache_evicts_only_the_results_that_were_not_used():
+    cache = IdentityCache()
+    used, unused = cache.of(list, "used"), cache.of(list, "unused")
+    cache.evict_unused()
+    cache.of(list, "used")
+    cache.evict_unused()
+    assert cache.of(list, "used") is used
+    assert cache.of(list, "unused") is not unused

@@ -13,7 +13,7 @@ from tinykraft_cluster.values import Broker, Cluster, Denial, Group, Member, Par
 
 Json = Any
 # Most of a snapshot is unchanged since the last one, so its objects are cached instead of being built again.
-_KNOWN_MAX = 10_000
+_KNOWN_MAX = 4096
 _partition = lru_cache(_KNOWN_MAX)(Partition)
 _position = lru_cache(_KNOWN_MAX)(Position)
 _member = lru_cache(_KNOWN_MAX)(Member)

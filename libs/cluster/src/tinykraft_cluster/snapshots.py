@@ -161,6 +161,7 @@ class Watch:
         # Without a recent snapshot the last responses are outdated, so wait for new ones.
         is_recent = time.monotonic() - self._snapshot_at <= RECENT_SECONDS
         self._soft_timeout = SOFT_TIMEOUT_SECONDS if is_recent else None
+        self._cache.evict_unused()  # Results from before the last snapshot hold outdated copies of every partition and group.
         metadata = await self.overview()
         reports = await self._ask_each(metadata)
         if self._reassignments.result:
