@@ -85,6 +85,14 @@ def test_total_is_unknown_while_one_partition_is(record):
     assert [point.lag for point in series(snapshot, partition="orders-0").points] == [1, 2]
 
 
+@pytest.mark.parametrize("partition", ["", "orders-0", "orders-1", "unknown-0"])
+def test_history_of_one_group_gives_the_same_series(record, partition):
+    snapshot = record({-2: Cluster(), -1: cluster((1, 2), (None, 20)), 0: cluster((1, 3), (10, None))})
+    group = snapshot.cluster.groups[GROUP]
+    assert History(snapshot, 60, GROUP, partition).series(group, partition) == series(snapshot, partition=partition)
+    assert History(snapshot, 60, "other", partition).series(group, partition).points == []
+
+
 def test_rebalances_and_new_leaders_are_marked_once(record):
     logs = (1, 1), (1, 1)
     joining = cluster(*logs, members="ab", state="PreparingRebalance")

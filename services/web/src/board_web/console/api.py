@@ -99,7 +99,7 @@ class GroupsView(APIView):
         }
         context = {
             "samples": recent_samples(snapshot),
-            "history": History(snapshot, query["seconds"]),
+            "history": History(snapshot, query["seconds"], query["group"], query["partition"]),
             "partition": query["partition"],
         }
         return Response(GroupListOutput(output, context=context).data)

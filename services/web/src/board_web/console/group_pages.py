@@ -109,11 +109,11 @@ def show_history(request: HttpRequest) -> HttpResponse:
     if not query.is_valid():
         raise BadRequest("; ".join(f"{name}: {errors[0]}" for name, errors in query.errors.items()))
     snapshot = snapshots.shown(request)
-    name = query.validated_data["group"]
+    name, partition = query.validated_data["group"], query.validated_data["partition"]
     # A group keeps its history when it is deleted while its page is open.
     group = snapshot.cluster.groups.get(name) or Group(name, "Dead", coordinator=-1)
-    history = History(snapshot, query.validated_data["seconds"])
-    return JsonResponse(SeriesOutput(history.series(group, query.validated_data["partition"])).data)
+    history = History(snapshot, query.validated_data["seconds"], name, partition)
+    return JsonResponse(SeriesOutput(history.series(group, partition)).data)
 
 
 @readable

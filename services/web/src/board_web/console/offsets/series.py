@@ -4,6 +4,7 @@ import logging
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from functools import partial
 
 from redis import RedisError
 from tinykraft_cluster.samples import WINDOW_MS, Sample, partition_names
@@ -55,9 +56,13 @@ def recent_samples(snapshot: Snapshot) -> list[Sample]:
 
 
 class History:
-    """The samples and markers of the `seconds` before a snapshot. They are loaded once, for any number of groups."""
+    """The samples and markers of the `seconds` before a snapshot. They are loaded once, for any number of groups.
 
-    def __init__(self, snapshot: Snapshot, seconds: int) -> None:
+    With `group_id`, only the offsets for the series of that group and `partition` are kept in memory.
+    """
+
+    def __init__(self, snapshot: Snapshot, seconds: int, group_id: str = "", partition: str = "") -> None:
+        narrow = partial(_only_group, group_id=group_id, partition=partition) if group_id else None
         self._from_ms, self._until_ms = snapshot.at_ms - seconds * 1000, snapshot.at_ms
         snapshot_age_seconds = int(time.time() - snapshot.at_ms / 1000)
         # A snapshot that took a moment to arrive is not of the past, and must not select a coarser resolution.
@@ -66,10 +71,10 @@ class History:
         self._samples: list[Sample] = []
         self._markers: list[Marker] = []
         try:
-            self._samples = store.samples(snapshots.valkey(), self._resolution, self._from_ms, self._until_ms)
+            self._samples = store.samples(snapshots.valkey(), self._resolution, self._from_ms, self._until_ms, narrow)
             if self._samples:  # The finest samples continue a coarse series to the present, so that it agrees with the table.
                 self._samples += store.samples(
-                    snapshots.valkey(), store.RESOLUTIONS[0], self._samples[-1].at_ms + 1, self._until_ms
+                    snapshots.valkey(), store.RESOLUTIONS[0], self._samples[-1].at_ms + 1, self._until_ms, narrow
                 )
             self._markers = store.markers(snapshots.valkey(), self._from_ms, self._until_ms)
         except RedisError as error:
@@ -88,6 +93,14 @@ class History:
         partitions = {partition} if partition else set(partition_names(group))
         markers = [marker for marker in self._markers if marker.group == group.group_id or marker.partition in partitions]
         return Series(self._from_ms, self._until_ms, self._resolution.step_seconds, points, markers)
+
+
+def _only_group(sample: Sample, group_id: str, partition: str) -> Sample:
+    group = sample.groups.get(group_id)
+    if group is None:
+        return Sample(sample.at_ms, {}, {})
+    ends = {name: sample.ends[name] for name in (*group.committed, partition) if name in sample.ends}
+    return Sample(sample.at_ms, ends, {group_id: group})
 
 
 def _point(sample: Sample, group_id: str, partition: str) -> Point:

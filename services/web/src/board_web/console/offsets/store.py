@@ -5,8 +5,9 @@ scores are times in milliseconds, and is bounded in age and in bytes. All functi
 """
 
 import json
+import sys
 import zlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import asdict, dataclass
 from functools import lru_cache
 from typing import Any, Literal
@@ -117,10 +118,13 @@ def _append(pipe: Pipeline, key: str, at_ms: int, data: bytes, *, kept_seconds: 
     pipe.zremrangebyrank(key, 0, -entries_max - 1)
 
 
-def samples(client: Redis, resolution: Resolution, from_ms: int, until_ms: int) -> list[Sample]:
-    """Return the samples of this time, from old to new."""
+def samples(
+    client: Redis, resolution: Resolution, from_ms: int, until_ms: int, narrow: Callable[[Sample], Sample] | None = None
+) -> list[Sample]:
+    """Return the samples of this time, from old to new. `narrow` reduces each to the part that the caller needs."""
     entries: Any = client.zrangebyscore(resolution.key, from_ms, until_ms)
-    return [_decode(data) for data in entries]
+    decoded = map(_decode, entries)  # This is lazy, because hundreds of whole samples can take tens of megabytes.
+    return list(decoded if narrow is None else map(narrow, decoded))
 
 
 def markers(client: Redis, from_ms: int, until_ms: int) -> list[Marker]:
@@ -131,5 +135,10 @@ def markers(client: Redis, from_ms: int, until_ms: int) -> list[Marker]:
 
 @lru_cache(32)  # An open page reads the latest twenty samples twice a second.
 def _decode(data: bytes) -> Sample:
-    at_ms, ends, groups = json.loads(zlib.decompress(data))
+    at_ms, ends, groups = json.loads(zlib.decompress(data), object_pairs_hook=_with_shared_keys)
     return Sample(at_ms, ends, {name: GroupSample(*fields) for name, fields in groups.items()})
+
+
+def _with_shared_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Intern the names of partitions and groups. Its own copies of them would be almost half of each sample."""
+    return {sys.intern(name): value for name, value in pairs}
