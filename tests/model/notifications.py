@@ -88,13 +88,16 @@ class Notifications:
         self._arrived_on[post] = post.board
 
     def handed_over(self, text: Post | Comment, member: Person) -> None:
-        """A member becomes the writer of an imported text. Earlier answers and decisions may be listed for them, as read."""
+        """A member becomes the writer of an imported text. Earlier answers and decisions may be listed for them.
+
+        The decisions are read. An answer is unread if it was written after the member joined.
+        """
         post = text.post
         answers = [comment for comment in post.comments if text in (post, comment.parent) and not comment.is_imported]
         reasons = [reason for reason, writer in post.reasons.items() if writer is text.writer]
         earlier = {(TEXT, answer.id): answer for answer in answers} | {(DECISION, reason): text for reason in reasons}
         for key, about in earlier.items():
-            member.notifications.setdefault(key, Notification(key, about, is_silent=True))
+            member.notifications.setdefault(key, Notification(key, about, is_silent=key[0] == DECISION, is_addressed=True))
         text.writer = member
         post.reasons |= dict.fromkeys(reasons, member)
 

@@ -48,13 +48,3 @@ def test_the_new_writer_is_told_only_of_the_decisions_of_others(board: Any, kind
             found = list(told.values_list("recipient_id", "action", "is_read", "mail_priority"))
             assert found == [(OWNER, "hide", True, None), (OWNER, action, False, 1)], position
             transaction.set_rollback(True)
-
-
-def test_answers_from_before_the_hand_over_are_read_and_not_mailed(board: Any) -> None:
-    post = board.post(first_imported_id(board.now))
-    board.comment(OTHER, post)
-    board.now += timedelta(hours=1)
-    board.edit_post(post, writer_id=str(OWNER))
-    board.comment(OTHER, post)
-    told = Notification.objects.filter(recipient_id=OWNER).order_by("at")
-    assert list(told.values_list("is_read", "mail_priority")) == [(True, None), (False, 1)]

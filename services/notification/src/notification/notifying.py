@@ -88,13 +88,8 @@ class Notifier:
         member = self.find_member(member_id) if member_id is not None else None
         return member is not None and member.has_left
 
-    def sync_notifications(
-        self, text: Text, *, is_new: bool = False, may_have_mentions: bool = True, read_before: datetime | None = None
-    ) -> None:
-        """Create, update or withdraw the text's notifications to match its recipients.
-
-        With `is_new`, none can exist yet. New ones whose cause is older than `read_before` are created as read.
-        """
+    def sync_notifications(self, text: Text, *, is_new: bool = False, may_have_mentions: bool = True) -> None:
+        """Create, update or withdraw the text's notifications to match its recipients. With `is_new`, none can exist yet."""
         if text.writer_id is None or is_imported(text.subject_id) or self.has_left(text.writer_id):
             return
         mentions = where(Mention, _NOTIFYING_MENTIONS, text.key) if may_have_mentions else []
@@ -114,8 +109,7 @@ class Notifier:
         for recipient_id, (kind, at) in list(recipients.items())[: max(0, RECIPIENTS_MAX - len(stored_rows))]:
             notification = Notification(recipient_id=recipient_id, cause=text.key, kind=kind, at=at, actor_id=text.writer_id)
             is_copied = at == text.created_at and self._is_imported(text.subject_id, at)  # A mention added later is not.
-            is_inherited = read_before is not None and at < read_before
-            self._create(notification, text, is_copied=is_copied or is_inherited)
+            self._create(notification, text, is_copied=is_copied)
 
     def _recipients(self, text: Text, mentions: list[Mention]) -> dict[int, tuple[Kind, datetime]]:
         """Map each recipient's id to a kind and a time. For one recipient, REPLY beats MENTION, which beats COMMENT."""
@@ -175,7 +169,7 @@ class Notifier:
             return False
         dependents = where(Text, condition, *values)
         for dependent in sorted(dependents, key=lambda dependent: dependent.created_at or self._now):
-            self.sync_notifications(dependent, read_before=text.handed_over_at)
+            self.sync_notifications(dependent)
         for decision in where(Decision, "subject = %s", text.key):
             self.notify_of_decision(decision, text.writer_id, text)
             decision.delete()
