@@ -10,6 +10,7 @@ from urllib.parse import unquote
 
 import board_web
 import pytest
+from board_web.standalone import urls as standalone_urls
 from board_web.ui.reversing import CachedURLNode, cached_reverse
 from django.template import Context, Template
 from django.template.loader import get_template
@@ -39,8 +40,9 @@ def test_every_url_tag_names_a_pattern_and_has_its_arguments() -> None:
     paths = Path(board_web.__file__).parent.glob("*/templates/*/*.html")
     sources = [get_template(f"{path.parent.name}/{path.name}").template.source for path in paths]
     nodes = [Template(tag).nodelist[0] for source in sources for tag in re.findall(r"{% url .*?%}", source)]
+    without_a_board = [(route.name, 0) for route in standalone_urls.urlpatterns if getattr(route, "name", None)]
     assert len(nodes) > 150 and all(isinstance(node, CachedURLNode) for node in nodes)
-    assert {(node.view_name.var, len(node.args)) for node in nodes} <= set(patterns())
+    assert {(node.view_name.var, len(node.args)) for node in nodes} <= {*patterns(), *without_a_board}
 
 
 @pytest.mark.parametrize("group", ["a/../b", "a\"><b c='&", "a?b#c%41 d", "{0}", "987654321", "주문 처리"])
