@@ -24,7 +24,7 @@ from board_cli.terminal import Terminal
 from bench.board.pipeline_load import GROUPS, LoadedBoard
 from bench.board.postgresql_board import postgresql_board
 from bench.board.size import by_process
-from bench.board.two_commits import CHECKOUTS, Board, earlier_checkout
+from bench.board.two_commits import CHECKOUTS, PYTHON, Board, earlier_checkout
 from bench.harness.http_load import saturate
 from bench.harness.usage import process_trees, proportional_mb
 from bench.report import board_table, document, table
@@ -198,7 +198,7 @@ def _python_of(checkout: Path) -> str:
     if checkout == document.ROOT:
         return sys.executable
     # Any command makes the launcher install the environment. This one then fails, because no board is running.
-    environment = os.environ | {"BOARD_VENV": str(checkout / ".venv")}
+    environment = os.environ | {"BOARD_VENV": str(checkout / ".venv"), "PYTHON": PYTHON}
     subprocess.run([checkout / "board", "status"], env=environment, capture_output=True, check=False)
     return str(checkout / ".venv/bin/python")
 

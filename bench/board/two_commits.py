@@ -18,6 +18,7 @@ from bench.report import document
 
 EARLIER = "6741810c"
 CHECKOUTS = document.ROOT / "dist" / "bench" / "checkouts"
+PYTHON = str(Path(sys.executable).resolve())  # Both sides use this interpreter, because builds of Python differ in speed.
 KINDS = ("a post", "a comment", "a like", "a member's post page")
 POSTS, MEMBERS = 40, 6
 # The time until all processes are idle, and the length of a sample. A board that uses a tenth of a core is still at work.
@@ -33,6 +34,7 @@ class Board(EmbeddedBoard):
         self.checkout, self._session, self._numbers = checkout, guest_session(), {kind: count() for kind in KINDS}
         if checkout != document.ROOT:
             del self.environment["BOARD_VENV"]  # Its launcher installs an environment of its own.
+            self.environment["PYTHON"] = PYTHON
         self.idle: Counter[str] = Counter()  # The CPU time of each process in ms per second, while nobody uses the board.
 
     def command(self, command: str, *arguments: str) -> list[str]:
