@@ -192,3 +192,13 @@ def test_the_order_survives_a_killed_leader(cluster: Any, topic: Topic, relay: R
     cluster.start(topic.leader)
     drain(relay)
     assert topic.first_occurrences() == list(range(ROWS))
+
+
+def test_a_single_event_does_not_wait_for_the_linger_time(topic: Topic) -> None:
+    OutboxEvent.objects.create(topic=topic.name, key="quiet", value=b"0")
+    relay = Relay(lambda: relay_module.make_producer({"linger.ms": 900_000, "delivery.timeout.ms": 0}))
+    try:
+        assert relay.drain_once() == 1
+    finally:
+        relay._drop_producer()
+    assert topic.first_occurrences() == [0]
