@@ -140,7 +140,7 @@ def light_load(side: LoadedBoard) -> Figures:
         return statistics.median(delays)
 
     return {
-        "until a single post is listed, ms": median_delay(7, 0.7),
+        "until a single post is listed, ms": median_delay(15, 0.7),
         "until a post is listed at 10 posts a second, ms": median_delay(40, 0.1),
         "reads of a list, per s": saturate(f"{side.list_url}?page_size=20", READ_SECONDS) / READ_SECONDS,
     }
@@ -229,7 +229,7 @@ def _measure_on(database: str, options: argparse.Namespace) -> Iterator[Figures]
         if database == "sqlite":
             yield from (compare(light_load) for _ in rounds)
             time.sleep(IDLE_SECONDS)  # The processes poll more often for a while after their last work.
-            yield compare(at_rest)
+            yield from (compare(at_rest) for _ in rounds)
         yield compare(seed)
 
 
