@@ -25,7 +25,7 @@ from confluent_kafka import TopicPartition
 from mail_server import MailServer
 from peers.postgresql import postgresql
 from peers.valkey import valkey as valkey_server
-from promises import club, corrected, kept_records, moved_in, private_club, site_settings, stored
+from promises import app_user, club, corrected, kept_records, moved_in, private_club, site_settings, stored
 from promises.stored import Services
 from redis import Redis
 from running_board import NO_LIMITS, EmbeddedBoard, RunningBoard
@@ -124,6 +124,11 @@ def has_renaming(services: Services) -> bool:
     return (services.checkout / "services/web/src/board_web/accounts/renaming.py").exists()
 
 
+def has_refresh_tokens(services: Services) -> bool:
+    """Refresh tokens came with format 17, like everything in `app_user`."""
+    return (services.checkout / "services/web/src/board_web/accounts/migrations/0015_refresh_tokens.py").exists()
+
+
 def keep_mail_waiting(services: Services, story: Json) -> None:
     if has_mail_task(services):
         services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
@@ -156,6 +161,8 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
             story["kept"] = kept_records.tell_story(board, services, story["club"]["tokens"])
         if has_renaming(services):
             story["corrected"] = corrected.tell_story(board, services, story["club"]["tokens"])
+        if has_refresh_tokens(services):
+            story["app_user"] = app_user.tell_story(board, services, story["club"]["tokens"][0])
         if has_mail_task(services):
             club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
@@ -193,6 +200,8 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
                         story["kept"] = kept_records.tell_story(board, services, story["club"]["tokens"])
                     if has_renaming(services):
                         story["corrected"] = corrected.tell_story(board, services, story["club"]["tokens"])
+                    if has_refresh_tokens(services):
+                        story["app_user"] = app_user.tell_story(board, services, story["club"]["tokens"][0])
                     club.wait_for_empty_outboxes(board)
             if has_mail_task(services):
                 club.ask_for_a_mail(board)
