@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from board_cli.commands._health import Condition
 from board_cli.deployment.containerized import ComposeDeployment, ContainerDeployment
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
@@ -13,6 +14,12 @@ from board_cli.upkeep.purging.task import drop_waiting_tasks
 VIEW_TYPES = ("article.viewed",)  # `verify` follows `popular.scoring.COUNTS`.
 ROLES_FILE = ROOT / "deploy/compose/roles.yml"
 ACCEPT_SECONDS, SILENCE_SECONDS = 5.0, 3600.0  # The timeouts for a purge's step that ran in a worker.
+# The health texts of `./board status` begin with these words.
+MAIL_WAITS = Condition.MAIL_WAITS.value
+NEEDS_REPAIR = Condition.NEEDS_REPAIR.value
+NOT_READY = Condition.NOT_READY.value
+NOTED = f"{Condition.NOTED.value} "
+REFUSES_VISITORS = Condition.REFUSES_VISITORS.value
 
 
 def is_inside() -> bool:

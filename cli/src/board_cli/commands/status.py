@@ -5,7 +5,6 @@ experiment, the purge erases deleted data from all files, and `republish` repair
 """
 
 import argparse
-import contextlib
 import time
 
 import requests
@@ -14,6 +13,8 @@ from board_cli.clients.broker_metrics import find_problems
 from board_cli.clients.cluster_health import silent_nodes
 from board_cli.clients.groups import BrokerSilent, group_positions
 from board_cli.clients.notes import failed_backup_line
+from board_cli.commands import _health
+from board_cli.commands._health import Condition, Health
 from board_cli.deployment import lock, memory
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout, ProcessSpec
@@ -30,16 +31,8 @@ from board_cli.startup import partitions
 from board_cli.terminal import Terminal, plain_table
 from board_cli.upkeep import republishing
 
-PROBE_TIMEOUT_SECONDS = 3.0
 # A worker compares the log with its database every five seconds, so its warning can outlast a repair by a little more than that.
 STALE_WARNING_SECONDS, POLL_SECONDS = 8.0, 0.1
-# Each pair is a key in the `warnings` of a /readyz response, and the health text that is shown for that warning.
-LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"  # The Kafka log and the service's database disagree.
-PROXY, REFUSES_VISITORS = "proxy", "refuses visitors"
-NOT_READY = "not ready"
-MAIL, MAIL_WAITS = "mail", "cannot send mail"
-# Warnings of these background task components are shown after the prefix NOTED, but the process still counts as healthy.
-OF_TASKS, NOTED = ("tasks", "errands"), "ok, but "
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -93,26 +86,41 @@ def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSp
     rows = [(process, spec) for process in state.processes for spec in (specs[process.name], *specs[process.name].parts)]
     deadline = time.monotonic() + STALE_WARNING_SECONDS
     for process, spec in rows:
-        while (health := _health(process, spec)).startswith(NEEDS_REPAIR) and time.monotonic() < deadline:
-            time.sleep(POLL_SECONDS)
-        if health.startswith((NEEDS_REPAIR, REFUSES_VISITORS, NOT_READY, MAIL_WAITS)):
-            details.append(f"{spec.name.removesuffix(' worker')} {newer_shape.with_commands(health, spec.name)}")
-            health = health.partition(":")[0]
-        if health.startswith(NOTED):
-            details.append(f"{spec.name}: {health.removeprefix(NOTED)}")
-            health = "ok"
-        healthy &= health == "ok"
+        health = _settled_health(process, spec, deadline)
+        healthy &= health.is_healthy
+        summary, detail = _describe(health, spec.name)
+        if detail is not None:
+            details.append(detail)
         name = f"{spec.name} ({spec.kind})" if spec.kind else spec.name
-        table.add_row(name, str(process.pid or "-"), str(spec.port), process.status, str(process.restarts), health)
+        table.add_row(name, str(process.pid or "-"), str(spec.port), process.status, str(process.restarts), summary)
     terminal.show(table)
     for detail in details:
         terminal.say(detail)
     return healthy
 
 
+def _settled_health(process: ProcessState, spec: ProcessSpec, deadline: float) -> Health:
+    """Probe a process, and repeat that until the deadline while it asks for a repair, which may just have been made."""
+    while (health := _health.of_process(process, spec)).condition is Condition.NEEDS_REPAIR and time.monotonic() < deadline:
+        time.sleep(POLL_SECONDS)
+    return health
+
+
+def _describe(health: Health, name: str) -> tuple[str, str | None]:
+    """Return the text for the row of the process with this name, and its line below the table, if it needs one."""
+    match health.condition:
+        case Condition.OK | Condition.NO_ANSWER | Condition.DOWN:
+            return str(health), None
+        case Condition.NOTED:
+            return Condition.OK.value, f"{name}: {health.detail}"
+        case _:
+            service = name.removesuffix(" worker")
+            return health.condition.value, f"{service} {newer_shape.with_commands(str(health), name)}"
+
+
 def _show_containers(terminal: Terminal, layout: Layout) -> bool:
     """Print the services' health, and return whether all are ready and their databases agree with the log."""
-    healths = {service.name: _readiness(f"{layout.url(service)}/readyz") for service in SERVICES.values()}
+    healths = {service.name: _health.at_url(f"{layout.url(service)}/readyz") for service in SERVICES.values()}
     for name, health in healths.items():
         terminal.say(f"{name}: {health}")
     faults = [fault for service in republishing.publishers() if (fault := republishing.fault(layout, service))]
@@ -120,7 +128,7 @@ def _show_containers(terminal: Terminal, layout: Layout) -> bool:
         terminal.say(line)
     if mail_problem := _mail_problem(layout):
         terminal.say(mail_problem)
-    return not faults and not mail_problem and set(healths.values()) == {"ok"}
+    return not faults and not mail_problem and all(health.condition is Condition.OK for health in healths.values())
 
 
 def _mail_problem(layout: Layout) -> str | None:
@@ -129,49 +137,13 @@ def _mail_problem(layout: Layout) -> str | None:
         problem = republishing.follow(layout, SERVICES["web"], ("mail_status",))["problem"]
     except CliError as error:
         return str(error)
-    return f"web {MAIL_WAITS}: {problem}" if problem else None
-
-
-def _health(process: ProcessState, spec: ProcessSpec) -> str:
-    if process.status == "starting" and spec.ready_url is not None:  # It may be running, and know what it lacks.
-        health = _readiness(spec.ready_url)
-        return health if health.startswith(NOT_READY) else process.status
-    if process.status != "ready":
-        return process.status
-    url = spec.ready_url or spec.metrics_url  # A broker that hangs is still "ready" to the supervisor.
-    return "ok" if url is None else _readiness(url)
-
-
-def _readiness(url: str) -> str:
-    """Return the health text for a /readyz URL. Each `suppress` block tries one warning, and falls through if it is absent."""
-    try:
-        response = probe(url, PROBE_TIMEOUT_SECONDS)
-    except requests.RequestException as error:
-        return f"no answer ({type(error).__name__})"
-    with contextlib.suppress(ValueError, LookupError, TypeError):
-        return f"{NEEDS_REPAIR}: {republishing.with_program(response.json()['warnings'][LOG_WATCH])}"
-    with contextlib.suppress(ValueError, LookupError, TypeError):
-        return f"{REFUSES_VISITORS}: {response.json()['warnings'][PROXY]}"
-    with contextlib.suppress(ValueError, LookupError, TypeError):
-        if response.ok:
-            return f"{MAIL_WAITS}: {response.json()['warnings'][MAIL]}"
-    with contextlib.suppress(ValueError, LookupError, TypeError):
-        if response.ok and (notes := [text for name, text in response.json()["warnings"].items() if name in OF_TASKS]):
-            return NOTED + "; ".join(notes)
-    return "ok" if response.ok else f"{NOT_READY}: {_problems(response)}"
-
-
-def _problems(response: requests.Response) -> str:
-    try:
-        return "; ".join(f"{component}: {text}" for component, text in response.json()["problems"].items())
-    except (ValueError, LookupError, TypeError, AttributeError):
-        return response.text[:120]
+    return f"web {Health(Condition.MAIL_WAITS, problem)}" if problem else None
 
 
 def _comparison(url: str) -> str:
     """Describe the last run of the job that compares a service's read model with the services that own the data."""
     try:
-        response = probe(f"{url}/v1/comparison", PROBE_TIMEOUT_SECONDS)
+        response = probe(f"{url}/v1/comparison", _health.PROBE_TIMEOUT_SECONDS)
         if response.status_code == requests.codes.not_found:
             return "not compared yet"
         response.raise_for_status()
