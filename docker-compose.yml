@@ -8,7 +8,7 @@
 #   comment --> comment-topic --+--> read-view
 #
 # `extends` takes a container's details, such as its environment and its logging, from deploy/compose/.
-# The README there lists the variables. `docker compose config article` prints the result.
+# docs/compose.md lists the variables. `docker compose config article` prints the result.
 
 # EVERY CLONE ON THIS MACHINE IS THE SAME BOARD, and `down --volumes` in one deletes the data of all.
 # To give a clone its own data, images and ports (28000 for 8000, and so on), first put BOARD_NUMBER=2 into its file .env.

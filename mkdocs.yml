@@ -68,7 +68,7 @@ nav:
   - Learn:
       - docs/getting-started.md
       - Lessons on Kafka: docs/learn/README.md
-      - The console: services/web/CONSOLE.md
+      - The console: docs/console.md
       - Exercises: docs/exercises.md
       - The REST API: docs/rest-api.md
       - Examples: docs/examples.md
@@ -86,7 +86,7 @@ nav:
   - Django:
       - Publish events: docs/outbox.md
       - Handle events: docs/inbox.md
-      - Run Celery on Kafka: libs/celery/README.md
+      - Run Celery on Kafka: docs/celery.md
       - Python APIs:
           - Overview: docs/api/README.md
           - servicekit.outbox: docs/api/outbox.md
@@ -106,8 +106,9 @@ nav:
   - Operate:
       - Operating a board: docs/operating.md
       - Commands: docs/commands.md
+      - Docker Compose: docs/compose.md
       - Upgrading: docs/upgrading.md
-      - Upgrading from 0.1.0: docs/upgrading-from-0.1.md
+      - Upgrading from 0.x: docs/upgrading-from-0.x.md
       - Changelog: CHANGELOG.md
       - Security policy: SECURITY.md
       - Kubernetes: docs/kubernetes.md
@@ -116,7 +117,7 @@ nav:
       - Metrics and traces: docs/observability.md
       - Scaling: docs/scaling.md
   - Brokers:
-      - Commands and settings: broker/README.md
+      - Commands and settings: docs/broker.md
       - What works: docs/what-works.md
       - Settings without effect: docs/ignored-settings.md
       - Groups: docs/groups.md
@@ -143,6 +144,7 @@ nav:
       - The test suites: tests/README.md
       - The services:
           - Conventions: services/README.md
+          - Background deletions: services/deletions.md
           - web: services/web/README.md
           - article: services/article/README.md
           - comment: services/comment/README.md
@@ -151,12 +153,15 @@ nav:
           - search: services/search/README.md
           - notification: services/notification/README.md
       - Packages:
+          - broker: broker/README.md
+          - celery: libs/celery/README.md
           - servicekit: libs/servicekit/README.md
           - events: libs/events/README.md
           - wire: libs/wire/README.md
           - cluster: libs/cluster/README.md
           - lessons: libs/lessons/README.md
           - cli: cli/README.md
+          - Compose files: deploy/compose/README.md
           - simulation: simulation/README.md
           - playground: playground/README.md
           - bench:

@@ -65,7 +65,7 @@ def _continues_a_session(difference: Difference) -> bool:
 KNOWN = (
     Known(
         "Other brokers than the fixtures, `test-cluster` and the image's default command accept "
-        "[a few more requests](../broker/README.md#strict-requests), and send whole batches.",
+        "[a few more requests](broker.md#strict-requests), and send whole batches.",
         "It refuses them, and cuts batches.",
         "Set `request.strict.enable=true`.",
     ),
@@ -271,7 +271,7 @@ KNOWN = (
         "Try your broker configuration on Kafka.",
     ),
     Known(
-        "Most [run-time changes](../broker/README.md#changing-settings-at-run-time) of listeners, SASL and TLS are only "
+        "Most [run-time changes](broker.md#changing-settings-at-run-time) of listeners, SASL and TLS are only "
         "stored, and Java classes are not loaded.",
         "It validates and applies them.",
         "Give such settings at start-up, and try your scripts on Kafka.",
@@ -483,7 +483,7 @@ KNOWN = (
             and difference.kafka["resource_type"] == BROKER_CONFIG
             and difference.kind.split()[2] in ("NONE", "INVALID_CONFIG")
         ),
-        reason="Unknown names are stored and logged, so they have a bound (broker/README.md). No setting has such a name.",
+        reason="Unknown names are stored and logged, so they have a bound (docs/broker.md). No setting has such a name.",
     ),
     Known(
         "A cursor beyond a topic's last partition gives no next cursor for it.",

@@ -210,8 +210,8 @@ SOURCES = Path(config.__file__).parents[1]
 
 
 @pytest.mark.full
-def test_every_setting_is_used_or_listed_in_the_readme_as_without_effect() -> None:
-    """Searches the source for each name: a setting that is never read must have a reason in the README's table."""
+def test_every_setting_is_used_or_listed_in_the_manual_as_without_effect() -> None:
+    """Searches the source for each name: a setting that is never read must have a reason in the manual's table."""
     # These files only list settings, so a name in them does not count as being read.
     tables = [
         SOURCES / "config" / name for name in ("definitions.py", "group_definitions.py", "groups.py", "later.py", "security.py")
@@ -224,9 +224,9 @@ def test_every_setting_is_used_or_listed_in_the_readme_as_without_effect() -> No
     text = "\n".join(path.read_text(encoding="utf-8") for path in elsewhere)
     # Appearing in the shipped defaults does not count as being read.
     text = _without_annotations(re.sub(r"SHIPPED = \{.*?\n\}", "", text, flags=re.DOTALL))
-    readme = (SOURCES.parents[1] / "README.md").read_text(encoding="utf-8")
-    table = readme.partition("### Settings without effect")[2].partition("###")[0]
-    # The README's rows have the form | `name` | reason |.
+    manual = (SOURCES.parents[2] / "docs/broker.md").read_text(encoding="utf-8")
+    table = manual.partition("### Settings without effect")[2].partition("###")[0]
+    # The manual's rows have the form | `name` | reason |.
     listed = dict(re.findall(r"^\| `(.+?)` \| (.+?) \|$", table, flags=re.MULTILINE))
     assert listed == {setting.name: setting.without_effect for setting in BROKER_SETTINGS if setting.without_effect}
     for setting in BROKER_SETTINGS:

@@ -163,7 +163,7 @@ def test_busy_consumer_does_not_block_tasks_in_any_partition(project):
     assert sorted(project.consume().finish(20)) == list(range(20))
 
 
-def test_acls_from_the_readme_suffice_over_tls_with_scram(start_brokers, make_project, capsys):
+def test_acls_from_the_manual_suffice_over_tls_with_scram(start_brokers, make_project, capsys):
     users = {
         "owner": "read, write, create, delete topic own.*; read, describe-configs, alter-configs group own.*",
         "worker": "read, write topic shop.*; read group shop.*",

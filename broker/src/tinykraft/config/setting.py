@@ -61,7 +61,7 @@ class Setting:
     # The setting in a larger unit that applies when this one is not given: this one's default is then null, as in Kafka.
     coarser: str = ""
     unit_ms: int = 1  # Milliseconds in one of its units.
-    # Why this broker does not use it: it is accepted because Kafka's shipped files and images have it, and README.md lists it.
+    # Why this broker does not use it. It is accepted because Kafka's shipped files and images have it; docs/broker.md lists it.
     without_effect: str = ""
     unsupported: str = ""  # Why no value but the default can be set for a topic.
     any_case: bool = False  # Whether its choices may be written in capitals as well.

@@ -59,7 +59,7 @@ def check(code: int, operation: str, resource: str, detail: str | None = None) -
     if error in _TRANSIENT:
         raise Unavailable(text)
     if error in _DENIED:
-        raise NotAllowed(f"{text}; give this user an ACL that allows it (README of tinykraft-celery, 'Permissions')")
+        raise NotAllowed(f"{text}; give this user an ACL that allows it (docs/celery.md, 'Permissions')")
     if error in (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE):
         fix = "raise max.message.bytes of all the queue's topics with `tinykraft-celery 'URL?max_task_bytes=N' create QUEUE`"
         raise TaskTooLarge(f"{text}; pass a reference in place of the data, or {fix}")

@@ -65,7 +65,7 @@ _BOOLEANS = {"true": True, "yes": True, "on": True, "1": True, "false": False, "
 
 @dataclass(frozen=True)
 class Options:
-    """The transport's validated options (see the README), from `parse`. `send_timeout` and `idle_wait` are in seconds."""
+    """The transport's validated options (see docs/celery.md), from `parse`. `send_timeout` and `idle_wait` are in seconds."""
 
     servers: tuple[Address, ...]
     namespace: str = "celery"

@@ -1,6 +1,6 @@
-"""Follows the first section of the Celery transport's README in a new virtual environment and a new Django project.
+"""Follows the first section of docs/celery.md in a new virtual environment and a new Django project.
 
-`build` and `install` make a wheel and install it, and `must` runs a program and returns its output. The README's example sends a
+`build` and `install` make a wheel and install it, and `must` runs a program and returns its output. The guide's example sends a
 task with a countdown, which prints "Hello, Ada".
 """
 
@@ -16,7 +16,7 @@ import pytest
 from waiting import wait_until
 from wheels import build, foreign_environment, install, must
 
-README = (Path(__file__).resolve().parents[1] / "README.md").read_text("utf-8")
+GUIDE = (Path(__file__).resolve().parents[3] / "docs/celery.md").read_text("utf-8")
 
 
 @pytest.mark.soak
@@ -24,15 +24,15 @@ README = (Path(__file__).resolve().parents[1] / "README.md").read_text("utf-8")
 def test_a_countdown_runs_once_after_all_workers_were_killed(ours, tmp_path):
     programs = install(tmp_path, "django", *build(tmp_path, "libs/celery")).parent
     must(tmp_path, programs / "django-admin", "startproject", "shop")
-    site, log, readme = tmp_path / "shop", tmp_path / "log", README.replace("localhost:9092", ours.bootstrap_servers)
-    # Append each Python block of the README to the file that its first comment names.
-    for path, text in re.findall(r"^```python\n# (?:add to )?(shop/\S+)\n(.*?)^```$", readme, re.DOTALL | re.MULTILINE):
+    site, log, guide = tmp_path / "shop", tmp_path / "log", GUIDE.replace("localhost:9092", ours.bootstrap_servers)
+    # Append each Python block of the guide to the file that its first comment names.
+    for path, text in re.findall(r"^```python\n# (?:add to )?(shop/\S+)\n(.*?)^```$", guide, re.DOTALL | re.MULTILINE):
         with (site / path).open("a") as file:
             file.write(text)
 
     def command(beginning):
-        """Return the README's command that begins with this text, with its program taken from the new environment."""
-        (line,) = (line for line in readme.splitlines() if line.startswith(beginning))
+        """Return the guide's command that begins with this text, with its program taken from the new environment."""
+        (line,) = (line for line in guide.splitlines() if line.startswith(beginning))
         program, *arguments = shlex.split(line)
         return [programs / program, *arguments]
 
