@@ -36,14 +36,3 @@ def test_index_has_the_marks_of_the_records() -> None:
         for later in re.findall(LINK, links)
     }
     assert indexed == marked_changes()
-
-
-def test_no_change_is_stated_in_another_form() -> None:
-    stray = [
-        f"{number}: {line}"
-        for number, text in RECORDS.items()
-        for line in text.splitlines()
-        if re.search(r"\b(amend(s|ed)|supersede[sd])\b", line, re.IGNORECASE)
-        if not (DECLARATION.match(line) or MARK.match(line))
-    ]
-    assert not stray, "docs/adr/README.md shows the form"

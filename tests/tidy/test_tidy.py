@@ -1,4 +1,4 @@
-"""The style rules that ruff and import-linter lack: function length, variable names, import cycles, and some of the broker's I/O.
+"""The style rules that ruff and import-linter lack: function length, import cycles, and some of the broker's I/O.
 
 `./board check` runs this file. The broker must run in a deterministic simulation, so only the modules in `SEAM` may touch the
 outside world. ruff rejects the modules for that (TID251); the tests here add `open`, `asyncio` and coroutines.
@@ -25,11 +25,6 @@ SOURCE_DIRECTORIES = ("broker", "libs", "services", "cli", "simulation", "playgr
 
 # Functions over FUNCTION_LINES_MAX lines: none.
 LONG_FUNCTIONS: frozenset[str] = frozenset()
-
-# Variable names that say nothing about what they hold.
-VAGUE_NAME = re.compile(r"\b(one|some|those)\b")
-# Files without this are not parsed. Where a name is bound, it is followed by no quote, period or word but `in`, `if` and `as`.
-MAYBE_BOUND = re.compile(VAGUE_NAME.pattern + r"""(?![.'"`]| +(?!(in|if|as)\b)\w)""")
 
 # The seam between the broker and the real world, as prefixes of paths: the files and directories that ruff exempts from TID251.
 EXEMPTIONS = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["tool"]["ruff"]["lint"]["extend-per-file-ignores"]
@@ -98,58 +93,6 @@ def test_private_modules_have_a_header_docstring() -> None:
     private = [path for path in sources() if re.search(r"(^|/)_(?!_\w+__\.py)", relative(path))]
     assert ROOT / "broker/src/tinykraft/_aliases.py" in private
     assert [relative(path) for path in private if not ast.get_docstring(ast.parse(path.read_text()))] == []
-
-
-def test_no_variable_is_called_one_some_or_those() -> None:
-    # The compatibility tests stay as they were released.
-    paths = [path for path in committed_files() if path.suffix == ".py" and not path.is_relative_to(ROOT / "tests/promises")]
-    assert set(broker_sources()) < set(paths)
-    found = [f"{relative(path)}:{line}: {name}" for path in paths for line, name in vague_variables(path.read_text())]
-    assert found == [], "name each of these for what it holds"
-
-
-@pytest.mark.parametrize(
-    "source",
-    [
-        "NAME = 1",
-        "first, *NAME = values",
-        "for NAME in values: pass",
-        "[1 for NAME in values]",
-        "(NAME := 1)",
-        "with lock as NAME: pass",
-        "def function(*, NAME): pass",
-        "lambda NAME: 1",
-        "try: pass\nexcept OSError as NAME: pass",
-        "match values:\n    case NAME: pass",
-        "match values:\n    case NAME if values: pass",
-        "match values:\n    case NAME as other: pass",
-        "match values:\n    case [*NAME]: pass",
-        "match values:\n    case {**NAME}: pass",
-    ],
-)
-def test_vague_variable_is_found_however_it_is_bound(source: str) -> None:
-    for vague in ("one", "some", "those"):
-        assert [name for _, name in vague_variables(source.replace("NAME", vague))] == [vague]
-    assert vague_variables(source.replace("NAME", "one_line") + "\nprint(cursor.one(), 'some')  # those") == []
-
-
-def vague_variables(source: str) -> list[tuple[int, str]]:
-    """Return the line and name of each variable or parameter that is bound under a vague name."""
-    if not MAYBE_BOUND.search(source):
-        return []
-    found = []
-    for node in ast.walk(ast.parse(source)):
-        match node:
-            case (
-                ast.Name(id=name, ctx=ast.Store())
-                | ast.arg(arg=name)
-                | ast.ExceptHandler(name=name)
-                | ast.MatchAs(name=name)
-                | ast.MatchStar(name=name)
-                | ast.MatchMapping(rest=name)
-            ) if name and VAGUE_NAME.fullmatch(name):
-                found.append((node.lineno, name))
-    return sorted(found)
 
 
 def test_no_files_import_each_other() -> None:

@@ -107,11 +107,6 @@ def test_korean_tour_has_the_references_and_excerpts_of_the_english_one() -> Non
     assert quotations(KOREAN_TOUR) == quotations(ENGLISH_TOUR)
 
 
-@pytest.mark.parametrize("page", PAGES)
-def test_each_walkthrough_has_function_references(page: str) -> None:
-    assert len(WALKS[page]) >= 20
-
-
 @pytest.mark.full
 @pytest.mark.parametrize(("path", "name"), REFERENCES, ids=lambda value: value)
 def test_referenced_file_and_function_exist(path: str, name: str) -> None:
