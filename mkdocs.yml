@@ -117,7 +117,7 @@ nav:
       - Metrics and traces: docs/observability.md
       - Scaling: docs/scaling.md
   - Brokers:
-      - Commands and settings: docs/broker.md
+      - Run a broker: docs/broker.md
       - What works: docs/what-works.md
       - Settings without effect: docs/ignored-settings.md
       - Groups: docs/groups.md
