@@ -24,7 +24,8 @@ from tinykraft_wire.macos import raise_open_files_limit
 from board_cli import __version__, hints
 from board_cli.deployment.broker_count import Default
 from board_cli.deployment.current import deployment
-from board_cli.deployment.layout import BROKER_PORT_OFFSET, BROKERS, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
+from board_cli.deployment.membership import BROKERS
+from board_cli.deployment.ports import BROKER_PORT_OFFSET, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data, tinykraft
 from board_cli.services import IN_CHECKOUT, ROOT, SERVICES, BadManifest

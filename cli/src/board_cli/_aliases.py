@@ -2,7 +2,8 @@
 
 A key is "module:name" for a global name, "module:Class.name" for a method, or "module:function(name)" for a parameter.
 Also kept only for released programs: the defaults with which `commands` read their newer options, and the default of `--brokers`
-as a number (`deployment.broker_count`), and the three `*_by_day` fields of `verify.log_view.LogArticle`.
+as a number (`deployment.broker_count`), the three `*_by_day` fields of `verify.log_view.LogArticle`, and the paths and ports as
+members of `Layout` (`deployment._former_members`).
 """
 
 ALIASES = {
@@ -14,6 +15,30 @@ ALIASES = {
     "board_cli.deployment.containers:piped_command": "board_cli._retired:piped_command",
     "board_cli.deployment.containers:require_offered": "board_cli._retired:require_offered",
     "board_cli.deployment.containers:require_up": "board_cli._retired:require_up",
+    "board_cli.deployment.layout:ADDED_PORT_OFFSET": "board_cli.deployment.ports:ADDED_PORT_OFFSET",
+    "board_cli.deployment.layout:BROKERS": "board_cli.deployment.membership:BROKERS",
+    "board_cli.deployment.layout:BROKER_PORT_OFFSET": "board_cli.deployment.ports:BROKER_PORT_OFFSET",
+    "board_cli.deployment.layout:CONSUMER_FETCH_WAIT_MS": "board_cli.deployment._environments:CONSUMER_FETCH_WAIT_MS",
+    "board_cli.deployment.layout:CONSUMER_GROUP_SETTINGS": "board_cli.deployment._broker_settings:CONSUMER_GROUP_SETTINGS",
+    "board_cli.deployment.layout:CONTROL_PORT_OFFSET": "board_cli.deployment.ports:CONTROL_PORT_OFFSET",
+    "board_cli.deployment.layout:FETCH_WAIT_MS": "board_cli.deployment._store_processes:FETCH_WAIT_MS",
+    "board_cli.deployment.layout:HEALTH_PORT_OFFSET": "board_cli.deployment.ports:HEALTH_PORT_OFFSET",
+    "board_cli.deployment.layout:HOST": "board_cli.deployment.ports:HOST",
+    "board_cli.deployment.layout:JAAS_OPTION": "board_cli.deployment._store_processes:JAAS_OPTION",
+    "board_cli.deployment.layout:JOBS_PORT_OFFSET": "board_cli.deployment.ports:JOBS_PORT_OFFSET",
+    "board_cli.deployment.layout:KAFKA_CONFIG": "board_cli.deployment.board_config:KAFKA_CONFIG",
+    "board_cli.deployment.layout:METRICS_PORT_OFFSET": "board_cli.deployment.ports:METRICS_PORT_OFFSET",
+    "board_cli.deployment.layout:MIN_ISR": "board_cli.deployment.membership:MIN_ISR",
+    "board_cli.deployment.layout:NO_OP_INTERVAL_MS": "board_cli.deployment._store_processes:NO_OP_INTERVAL_MS",
+    "board_cli.deployment.layout:PORT_BASE": "board_cli.deployment.ports:PORT_BASE",
+    "board_cli.deployment.layout:PORT_BASE_MAX": "board_cli.deployment.ports:PORT_BASE_MAX",
+    "board_cli.deployment.layout:PORT_BASE_MIN": "board_cli.deployment.ports:PORT_BASE_MIN",
+    "board_cli.deployment.layout:ProcessSpec": "board_cli.deployment.process_spec:ProcessSpec",
+    "board_cli.deployment.layout:SERVICE_METRICS_OFFSET": "board_cli.deployment.ports:SERVICE_METRICS_OFFSET",
+    "board_cli.deployment.layout:SHARE_STATE_PARTITIONS": "board_cli.deployment._broker_settings:SHARE_STATE_PARTITIONS",
+    "board_cli.deployment.layout:STOP_TIMEOUT_SECONDS": "board_cli.deployment.process_spec:STOP_TIMEOUT_SECONDS",
+    "board_cli.deployment.layout:VALKEY_MAXMEMORY": "board_cli.deployment.board_config:VALKEY_MAXMEMORY",
+    "board_cli.deployment.layout:VALKEY_PORT_OFFSET": "board_cli.deployment.ports:VALKEY_PORT_OFFSET",
     "board_cli.drills.drill:Drill.__init__(turn)": "lock",
     "board_cli.drills.drill:Drill.tell": "report",
     "board_cli.drills.records:has_open": "board_cli.drills.processes:has_open",

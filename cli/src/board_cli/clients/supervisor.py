@@ -83,10 +83,10 @@ def adopt_settings(layout: Layout) -> None:
 
 
 def _call(layout: Layout, method: str, path: str, body: str | None = None) -> dict[str, str]:
-    connection = http.client.HTTPConnection(layout.control_host, layout.control_port, timeout=TIMEOUT_SECONDS)
+    connection = http.client.HTTPConnection(layout.control_host, layout.port_numbers.control_port, timeout=TIMEOUT_SECONDS)
     try:
         with contextlib.closing(connection):
-            connection.request(method, path, body, {"Authorization": f"Bearer {layout.control_token_file.read_text()}"})
+            connection.request(method, path, body, {"Authorization": f"Bearer {layout.paths.control_token_file.read_text()}"})
             response = connection.getresponse()
             fields: dict[str, str] = json.load(response)
     except (OSError, ValueError, http.client.HTTPException) as error:

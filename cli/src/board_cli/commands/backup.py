@@ -133,7 +133,7 @@ def _owners(layout: Layout) -> list[Service]:
 def _check_board(layout: Layout) -> None:
     check_restore_finished(layout)
     owners = _owners(layout)
-    missing = [layout.database_file(service) for service in owners if deployment().lacks_database(layout, service)]
+    missing = [layout.paths.database_file(service) for service in owners if deployment().lacks_database(layout, service)]
     if len(missing) == len(owners):
         raise CliError(f"there is no board in {layout.data}; name its directory with --data DIR")
     if missing:

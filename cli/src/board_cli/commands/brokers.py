@@ -6,8 +6,7 @@ from contextlib import nullcontext
 
 from board_cli.deployment.containers import DrillLayout
 from board_cli.deployment.current import deployment
-from board_cli.deployment.layout import BROKERS
-from board_cli.deployment.membership import stored
+from board_cli.deployment.membership import BROKERS, stored
 from board_cli.deployment.state import require_running
 from board_cli.drills import boards, drill_lock
 from board_cli.errors import CliError

@@ -28,7 +28,7 @@ def run(arguments: argparse.Namespace) -> int:
     supervisor.adopt_settings(layout)
     debugging.turn_on(layout, "dev")
     try:
-        held = lock.take(layout.dev_lock_file(name))
+        held = lock.take(layout.paths.dev_lock_file(name))
     except lock.Held as other:
         raise CliError(f"{name} already runs in another terminal (process {other.pid}); end that first") from None
     try:

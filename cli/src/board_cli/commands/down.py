@@ -19,7 +19,7 @@ def run(arguments: argparse.Namespace) -> int:
     layout = Layout(arguments.data)
     terminal = Terminal()
     try:
-        pid = lock.holder(layout.lock_file)
+        pid = lock.holder(layout.paths.lock_file)
     except OSError as error:
         raise CliError(f"the data directory {layout.data} cannot be read: {error.strerror}") from error
     if pid is None:
@@ -33,11 +33,11 @@ def run(arguments: argparse.Namespace) -> int:
     except PermissionError as error:
         raise CliError(f"the board on {layout.data} (process {pid}) belongs to another user") from error
     with working("stopping the board"):
-        has_ended = wait_until(lambda: lock.holder(layout.lock_file) != pid, DOWN_TIMEOUT_SECONDS, POLL_SECONDS)
+        has_ended = wait_until(lambda: lock.holder(layout.paths.lock_file) != pid, DOWN_TIMEOUT_SECONDS, POLL_SECONDS)
     if not has_ended:
         raise CliError(
             f"the supervisor (process {pid}) is still there after {DOWN_TIMEOUT_SECONDS:.0f} s; "
-            f"see {layout.log_directory}, or end it with kill -9 {pid}"
+            f"see {layout.paths.log_directory}, or end it with kill -9 {pid}"
         )
     terminal.say("down")
     return 0
@@ -45,8 +45,8 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _clean(layout: Layout) -> None:
     """Remove the files of a supervisor that was killed, unless a new one is just starting."""
-    if layout.state_file.exists() or layout.lock_file.exists():
+    if layout.paths.state_file.exists() or layout.paths.lock_file.exists():
         held = take_lock(layout)
-        layout.state_file.unlink(missing_ok=True)
-        layout.control_token_file.unlink(missing_ok=True)
+        layout.paths.state_file.unlink(missing_ok=True)
+        layout.paths.control_token_file.unlink(missing_ok=True)
         held.release()

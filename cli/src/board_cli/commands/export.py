@@ -57,7 +57,7 @@ def _require_board(layout: Layout) -> None:
     check_restore_finished(layout)
     for name in (*SOURCES, "web"):
         if deployment().lacks_database(layout, SERVICES[name]):
-            file = layout.database_file(SERVICES[name])
+            file = layout.paths.database_file(SERVICES[name])
             raise CliError(f"there is no board in {layout.data}: {file} is missing; name its directory with --data DIR")
 
 

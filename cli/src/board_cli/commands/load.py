@@ -100,7 +100,7 @@ def run(arguments: argparse.Namespace) -> int:
         tokens = log_in(layout, *WRITERS, *LIKERS, sample=True, minutes=int(arguments.seconds / 60) + MINUTES_TO_END)
         place = Place(layout, ensure_board(layout, *BOARD), tokens)
     try:
-        ledger = Ledger(layout.ledger_directory / f"{time.strftime('%Y%m%d-%H%M%S')}-{seed}.jsonl")
+        ledger = Ledger(layout.paths.ledger_directory / f"{time.strftime('%Y%m%d-%H%M%S')}-{seed}.jsonl")
     except OSError as error:
         raise CliError(f"the ledger cannot be written: {error}") from error
     workers = [

@@ -30,7 +30,7 @@ def run(arguments: argparse.Namespace) -> int:
 def _print(arguments: argparse.Namespace) -> None:
     layout = Layout(arguments.data)
     if not _all_files(layout):
-        raise CliError(f"there are no logs in {layout.log_directory}; start the board with {PROGRAM} up")
+        raise CliError(f"there are no logs in {layout.paths.log_directory}; start the board with {PROGRAM} up")
     chosen = [_file_of(layout, name) for name in hyphenated(arguments.names)]
     readers = {path: LogReader(path, arguments.tail) for path in chosen or _all_files(layout)}
     width = max(len(path.stem) for path in readers)
@@ -45,7 +45,7 @@ def _print(arguments: argparse.Namespace) -> None:
 
 
 def _all_files(layout: Layout) -> list[Path]:
-    return sorted(layout.log_directory.glob("*.log"))
+    return sorted(layout.paths.log_directory.glob("*.log"))
 
 
 def _file_of(layout: Layout, name: str) -> Path:
@@ -53,6 +53,6 @@ def _file_of(layout: Layout, name: str) -> Path:
         running, _ = require_running(layout.data)
         name = process_names(running, [name])[0]
     files = _all_files(layout)
-    if layout.log_file(name) not in files:
+    if layout.paths.log_file(name) not in files:
         raise CliError(f"there is no log of {name!r}; there are {', '.join(path.stem for path in files)}")
-    return layout.log_file(name)
+    return layout.paths.log_file(name)

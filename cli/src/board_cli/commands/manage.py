@@ -8,7 +8,8 @@ from pathlib import Path
 from board_cli.clients import supervisor
 from board_cli.deployment import lock
 from board_cli.deployment.current import deployment
-from board_cli.deployment.layout import HOST, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import HOST
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes import foreground
@@ -30,9 +31,9 @@ def environment_of(data: Path, service: Service) -> dict[str, str]:
     layout = deployment().layout(data)
     if not deployment().has_supervisor:
         return layout.service_env(service)
-    if not os.path.exists(layout.public_key_file):
+    if not os.path.exists(layout.paths.public_key_file):
         raise CliError(f"there is no board in {data}; start it with {PROGRAM} up")
-    if lock.holder(layout.lock_file) is None:
+    if lock.holder(layout.paths.lock_file) is None:
         Terminal(stderr=True).say("board: the board is not running, so only the service's database can be reached")
         return _without_addresses(layout, service)
     layout = supervisor.require_ready(data)

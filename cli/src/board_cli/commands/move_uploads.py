@@ -30,10 +30,10 @@ def run(arguments: argparse.Namespace) -> int:
         return 0
     if arguments.source is not None:
         raise CliError("--from is for containers; leave it out, because this board knows where its files are")
-    if not layout.public_key_file.exists():
+    if not layout.paths.public_key_file.exists():
         raise CliError(f"there is no board in {layout.data}; name its directory with --data DIR")
     try:
-        board_lock = lock.take(layout.lock_file)
+        board_lock = lock.take(layout.paths.lock_file)
     except lock.Held as other:
         raise CliError(f"{layout.data} is in use (process {other.pid}); stop the board first with {PROGRAM} down") from None
     try:

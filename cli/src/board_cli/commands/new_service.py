@@ -8,7 +8,7 @@ from pathlib import Path
 
 from board_cli.compose import generator, listings
 from board_cli.deployment.current import deployment
-from board_cli.deployment.layout import HOST, PORT_BASE
+from board_cli.deployment.ports import HOST, PORT_BASE
 from board_cli.errors import CliError
 from board_cli.scaffolding import names, template
 from board_cli.services import DIRECTORY, ROOT, SERVICES, USER_PORTS, Service

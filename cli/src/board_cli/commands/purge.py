@@ -67,7 +67,7 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
     drill = drill_lock.latest(layout)
     if drill is not None and drill.state == "running":
         raise CliError(f"the drill {drill.name} is running; purge when it has ended")
-    if lock.holder(layout.drill_lock_file) is not None:  # `./board brokers` holds the lock of the drills too.
+    if lock.holder(layout.paths.drill_lock_file) is not None:  # `./board brokers` holds the lock of the drills too.
         raise CliError("a broker is being added or removed; purge when that has ended")
     record = Record(data)
     try:

@@ -12,10 +12,10 @@ def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     terminal = Terminal()
     try:
-        layout.unfinished_republish_marker.touch()  # Stays after an interruption, so that `./board status` reports it.
+        layout.paths.unfinished_republish_marker.touch()  # Stays after an interruption, so that `./board status` reports it.
     except OSError as error:
-        raise CliError(f"{layout.unfinished_republish_marker} cannot be written: {error.strerror}") from error
+        raise CliError(f"{layout.paths.unfinished_republish_marker} cannot be written: {error.strerror}") from error
     repair(layout, terminal.say, accept_loss=arguments.accept_loss)
-    layout.unfinished_republish_marker.unlink(missing_ok=True)
+    layout.paths.unfinished_republish_marker.unlink(missing_ok=True)
     terminal.say("the log and the projections have the state of the databases")
     return 0

@@ -71,7 +71,7 @@ def _data_elsewhere(layout: Layout) -> str | None:
     if bucket := uploads_record.read(layout.data).bucket:
         return f"this board's uploads are in {bucket}"
     has_own_brokers = any(BROKER_DIRECTORY.fullmatch(path.name) for path in layout.data.iterdir())
-    if (layout.data / CLUSTER_FILE).exists() and not has_own_brokers and not layout.cluster_id_file.exists():
+    if (layout.data / CLUSTER_FILE).exists() and not has_own_brokers and not layout.paths.cluster_id_file.exists():
         return "this board's events are in an external Kafka cluster"
     return None
 
@@ -84,18 +84,19 @@ def _entries_to_delete(layout: Layout) -> list[Path]:
             f"{layout.data} holds {', '.join(foreign)}, which this board does not use; move that away. Nothing was deleted"
         )
     # What marks the directory as a board's goes last, so that an interrupted reset can be repeated.
-    marks = (layout.data / CLUSTER_FILE, layout.cluster_id_file, layout.public_key_file.parent)
+    marks = (layout.data / CLUSTER_FILE, layout.paths.cluster_id_file, layout.paths.public_key_file.parent)
     return [path for path in entries if path not in marks] + [path for path in marks if path in entries]
 
 
 def _is_board_data(layout: Layout, path: Path) -> bool:
     if path.is_symlink():
         return False
+    paths = layout.paths
     if path.is_dir():
-        directories = (layout.public_key_file.parent, layout.secrets.root, layout.log_directory, layout.drill_directory)
-        names = ("valkey", "uploads", "notes", "purge", "import", layout.ledger_directory.name, *SERVICES)
+        directories = (paths.public_key_file.parent, layout.secrets.root, paths.log_directory, paths.drill_directory)
+        names = ("valkey", "uploads", "notes", "purge", "import", paths.ledger_directory.name, *SERVICES)
         return path in directories or path.name in names or BROKER_DIRECTORY.fullmatch(path.name) is not None
-    files = (layout.cluster_id_file, layout.restore_marker, layout.republish_marker, layout.unfinished_republish_marker)
+    files = (paths.cluster_id_file, paths.restore_marker, paths.republish_marker, paths.unfinished_republish_marker)
     file_names = (CLUSTER_FILE, membership.FILE, apache_kafka.FILE, broker_count.SINGLE_FILE, "import.lock")
     return path in files or path.name in file_names
 

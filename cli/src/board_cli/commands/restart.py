@@ -12,7 +12,7 @@ from board_cli.terminal import Terminal
 def run(arguments: argparse.Namespace) -> int:
     layout = supervisor.require_ready(arguments.data)
     names = supervisor.process_names(layout, arguments.names)
-    logs = {name: LogReader(layout.log_file(name), tail=0) for name in names}
+    logs = {name: LogReader(layout.paths.log_file(name), tail=0) for name in names}
     supervisor.request(layout, supervisor.Action.RESTART, names)
     for name in names:
         process = supervisor.wait_for(layout, name, "ready", "restarting")  # "restarting" follows only a crash.

@@ -40,7 +40,7 @@ def run(arguments: argparse.Namespace) -> int:
         with working("reading the backup"), ExitStack() as stack:
             archive = Archive(_open(arguments.file, stack), str(arguments.file or "standard input"))
             if bucket := uploads_record.bucket_of_shell():  # The S3 bucket in BOARD_UPLOADS, if any.
-                may_have_files = arguments.reuse_bucket or layout.restore_marker.exists()
+                may_have_files = arguments.reuse_bucket or layout.paths.restore_marker.exists()
                 uploads.check(layout, bucket, if_used="" if may_have_files else "add --reuse-bucket")
             _restore(layout, archive, bucket, terminal)
             if not deployment().restores_keys:
@@ -60,7 +60,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _compare_keys(layout: Layout, archive: Archive, terminal: Terminal) -> None:
     """Warn if the backup's keys differ from the Kubernetes Secret, which only the operator can replace."""
-    names = archive.sizes.keys() & {f"{KEYS}/{path.name}" for path in layout.private_key_files.values()}
+    names = archive.sizes.keys() & {f"{KEYS}/{path.name}" for path in layout.paths.private_key_files.values()}
     if any(b"".join(archive.chunks(name)) != places.path_of(layout, name).read_bytes() for name in names):
         terminal.say(
             "warning: this release has other keys than the backup, so sessions, tokens and reset links end. To keep them, "
@@ -98,7 +98,7 @@ def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) 
     sizes_on_disk = {name: size for name, size in archive.sizes.items() if not (bucket and name.startswith(f"{UPLOADS}/"))}
     row_bytes = sum(archive.sizes[database_member(name)] for name in archive.services)
     destination.check_space(layout, sum(sizes_on_disk.values()) + (GROWTH - 1) * row_bytes)  # The sum has the rows once already.
-    command = ("load_rows", "--replace") if layout.restore_marker.exists() else ("load_rows",)
+    command = ("load_rows", "--replace") if layout.paths.restore_marker.exists() else ("load_rows",)
     with ExitStack() as stack:
         loaders = [stack.enter_context(databases.started(layout, SERVICES[name], *command)) for name in archive.services]
         uploader = stack.enter_context(uploads.started(layout, bucket, "load")) if bucket else None

@@ -19,7 +19,9 @@ from typing import NoReturn
 
 from board_cli.clients.accounts_service import setup_link
 from board_cli.deployment import address, broker_count, kafka_clients, lock, membership, memory, uploads_record
-from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
+from board_cli.deployment.board_config import KAFKA_CONFIG, VALKEY_MAXMEMORY
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import HOST
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -55,7 +57,8 @@ def run(arguments: argparse.Namespace) -> int:
     # TLS and passwords: --secure or BOARD_SECURE decides, else the stored choice, else they are on for a new public board.
     requested = choice.wished(arguments.secure)  # None if neither the option nor the variable is given.
     is_new = not os.path.exists(layout.data / CLUSTER_FILE)
-    is_secure = choice.decide(layout.public_key_file.parent, requested, is_new_and_public=is_new and bool(layout.public_url))
+    key_directory = layout.paths.public_key_file.parent
+    is_secure = choice.decide(key_directory, requested, is_new_and_public=is_new and bool(layout.public_url))
     low_memory = getattr(arguments, "low_memory", None)  # A program for an earlier release passes no such argument.
     layout = replace(layout, secure=is_secure, low_memory=memory.is_low(low_memory))
     terminal = Terminal()
@@ -162,11 +165,11 @@ def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool, warnings
         table.add_row(spec.name, f"{HOST}:{spec.port}", f"any Kafka client or tool{metrics}")
     if not brokers:
         table.add_row("broker", layout.bootstrap_servers, "any Kafka client or tool")
-    table.add_row("valkey", f"{HOST}:{layout.valkey_port}", "any Redis client")
+    table.add_row("valkey", f"{HOST}:{layout.port_numbers.valkey_port}", "any Redis client")
     terminal.show(table)
     board_url = layout.public_url or layout.url(SERVICES["web"])
     terminal.say(f"the REST API of all services is at {board_url}/v1; try it at {board_url}/api")
-    terminal.say(f"data {layout.data}   logs {layout.log_directory}")
+    terminal.say(f"data {layout.data}   logs {layout.paths.log_directory}")
     if layout.low_memory:
         terminal.say(memory.NOTICE)
     if layout.membership.unfinished:
@@ -207,10 +210,10 @@ def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None, *
     """Start the supervisor in a session of its own and show its output until it is ready or has ended."""
     check_data_directory(layout)
     check_brokers(layout)
-    pid = lock.holder(layout.lock_file)
+    pid = lock.holder(layout.paths.lock_file)
     if pid is not None:
         raise already_running(layout, pid)
-    log_path = layout.log_directory / "supervisor.log"
+    log_path = layout.paths.log_directory / "supervisor.log"
     # --without-link keeps the secret setup link out of the supervisor's log; this process prints the link instead.
     command = [sys.executable, "-P", "-m", "board_cli", "up", "--without-link", "--data", str(layout.data)]
     command += ["--low-memory" if layout.low_memory else "--no-low-memory"]

@@ -26,7 +26,8 @@ from rich.progress import Progress
 from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.clients.people import tokens_of, who_has_left
 from board_cli.deployment.current import deployment
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -138,7 +139,7 @@ def _compare_unless_delayed(layout: Layout, terminal: Terminal, timeout_seconds:
 
 def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Findings:
     """Make one pass. Each wait has the whole timeout, because the steps before it take long on a large board."""
-    ledger = list(read_ledgers(layout.ledger_directory))
+    ledger = list(read_ledgers(layout.paths.ledger_directory))
     people = frozenset(filter(None, (entry.user_id or entry.writer_id for entry in ledger)))
     # Whether a user likes an article can be read only with that user's token.
     board = Board.of(layout, tokens_of(layout, people))

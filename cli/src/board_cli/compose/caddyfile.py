@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from servicekit.rest import route_syntax
 
-from board_cli.deployment.layout import HOST, PORT_BASE
+from board_cli.deployment.ports import HOST, PORT_BASE
 from board_cli.services import ROOT, Service
 
 FILE = ROOT / "docs/Caddyfile"

@@ -12,7 +12,7 @@ from textwrap import indent
 
 from board_cli import __version__
 from board_cli.deployment.containers import BROKERS_DIRECTORY, PASSWORDS, SECRETS, database_env
-from board_cli.deployment.layout import BROKERS
+from board_cli.deployment.membership import BROKERS
 from board_cli.errors import CliError
 from board_cli.services import ROOT, Service
 

@@ -11,8 +11,9 @@ import sys
 from pathlib import Path
 
 from board_cli.deployment import kafka_clients
+from board_cli.deployment.board_config import KAFKA_CONFIG
 from board_cli.deployment.containers import BROKERS_DIRECTORY, SECRETS, SPARE_BROKER
-from board_cli.deployment.layout import HOST, KAFKA_CONFIG
+from board_cli.deployment.ports import HOST
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, VALKEY_PASSWORD_FILE, Secrets
 from board_cli.errors import CliError
 from board_cli.securing import choice

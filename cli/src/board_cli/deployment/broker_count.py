@@ -8,7 +8,8 @@ import os
 from collections.abc import Callable
 from contextlib import closing, suppress
 
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 
@@ -24,7 +25,7 @@ def choose(layout: Layout, say: Callable[[str], None]) -> int:
     for count in (1, BROKERS):
         if os.path.isdir(Layout(layout.data, brokers=count).broker_directory(1)):
             return count
-    if os.path.exists(layout.cluster_id_file):  # The board is not new, but the brokers' directories are lost.
+    if os.path.exists(layout.paths.cluster_id_file):  # The board is not new, but the brokers' directories are lost.
         return 1 if os.path.exists(layout.data / SINGLE_FILE) else BROKERS
     if layout.external_broker or not layout.low_memory or not _is_club(layout):
         return BROKERS
@@ -43,7 +44,7 @@ def _restored_mode(layout: Layout) -> str:
     """Return the mode in web's database, or an empty string without one. A backup of an early release lacks its table."""
     import sqlite3  # noqa: PLC0415 - the supervisor of an existing board does not need its memory
 
-    uri = f"{layout.database_file(SERVICES['web']).absolute().as_uri()}?mode=rw"  # This mode creates no database.
+    uri = f"{layout.paths.database_file(SERVICES['web']).absolute().as_uri()}?mode=rw"  # This mode creates no database.
     with suppress(sqlite3.Error), closing(sqlite3.connect(uri, uri=True)) as database:
         return "".join(mode for (mode,) in database.execute("SELECT mode FROM site"))
     return ""

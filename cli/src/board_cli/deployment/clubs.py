@@ -19,7 +19,7 @@ def objection(layout: Layout) -> str | None:
 
 def is_stored_as_club(layout: Layout) -> bool:
     """Return whether the site settings in web's database say so. Raises sqlite3.Error if that exists and cannot be read."""
-    path = layout.database_file(SERVICES["web"])
+    path = layout.paths.database_file(SERVICES["web"])
     if not path.exists():
         return False
     with closing(sqlite3.connect(f"{path.as_uri()}?mode=ro", uri=True)) as database:
@@ -30,12 +30,12 @@ def is_stored_as_club(layout: Layout) -> bool:
 def remember_objection(layout: Layout) -> None:
     """Store the objection of this start, because a later command may run in a shell without the board's variables."""
     if reason := objection(layout):
-        layout.club_objection_file.write_text(reason, "utf-8")
+        layout.paths.club_objection_file.write_text(reason, "utf-8")
     else:
-        layout.club_objection_file.unlink(missing_ok=True)
+        layout.paths.club_objection_file.unlink(missing_ok=True)
 
 
 def remembered_objection(layout: Layout) -> str | None:
-    if not layout.club_objection_file.exists():
+    if not layout.paths.club_objection_file.exists():
         return None
-    return f"its last start showed that {layout.club_objection_file.read_text('utf-8')}"
+    return f"its last start showed that {layout.paths.club_objection_file.read_text('utf-8')}"

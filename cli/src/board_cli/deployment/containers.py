@@ -4,8 +4,10 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
-from board_cli.deployment.layout import BROKERS, KAFKA_CONFIG, Layout, ProcessSpec
-from board_cli.deployment.membership import Membership, stored
+from board_cli.deployment.board_config import KAFKA_CONFIG
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS, Membership, stored
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.deployment.secret_paths import ADMIN
 from board_cli.services import Service
 
@@ -76,7 +78,7 @@ class DrillLayout(ComposeLayout):
     @property
     def offered_file(self) -> Path:
         """The names of the drills that this board can run. It exists only where drills are on."""
-        return self.drill_directory / "offered"
+        return self.paths.drill_directory / "offered"
 
     def processes(self) -> list[ProcessSpec]:
         """Docker starts the processes, so there are none for a command to start or restart."""

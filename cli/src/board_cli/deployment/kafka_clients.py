@@ -11,7 +11,8 @@ from tinykraft_wire.client.client_file import ClientFile, ClientFileError
 from tinykraft_wire.client.failover import with_failover
 from tinykraft_wire.client.security import ClientSecurity
 
-from board_cli.deployment.layout import KAFKA_CONFIG, Layout
+from board_cli.deployment.board_config import KAFKA_CONFIG
+from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 
 # The group id of consumers that join no group, as in the services. librdkafka requires one, and needs DESCRIBE on it.

@@ -5,7 +5,8 @@ from pathlib import Path
 
 from board_cli.deployment import first_location, uploads_record
 from board_cli.deployment.interface import Deployment
-from board_cli.deployment.layout import PORT_BASE, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import PORT_BASE
 from board_cli.files import sync
 from board_cli.installation import PROGRAM
 from board_cli.services import Service
@@ -23,7 +24,7 @@ class LocalDeployment(Deployment):
         return layout
 
     def key_directories(self, layout: Layout) -> tuple[Path, Path]:
-        directory = layout.public_key_file.parent
+        directory = layout.paths.public_key_file.parent
         return directory, directory
 
     def broker_directories(self, layout: Layout) -> list[Path]:
@@ -38,10 +39,10 @@ class LocalDeployment(Deployment):
         return uploads_record.read(layout.data).bucket
 
     def has_never_started(self, layout: Layout, service: Service) -> bool:
-        return not layout.database_file(service).parent.exists()
+        return not layout.paths.database_file(service).parent.exists()
 
     def lacks_database(self, layout: Layout, service: Service) -> bool:
-        return not layout.database_file(service).exists()
+        return not layout.paths.database_file(service).exists()
 
     def outlives_command(self, path: Path) -> bool:
         return True
@@ -67,7 +68,7 @@ class LocalDeployment(Deployment):
         return [f"    {PROGRAM} down && {PROGRAM} up", "or, under Compose", "    docker compose up --build --wait"]
 
     def prepare_database(self, layout: Layout, service: Service) -> None:
-        layout.database_file(service).parent.mkdir(exist_ok=True)
+        layout.paths.database_file(service).parent.mkdir(exist_ok=True)
 
     def record_restore(self, layout: Layout, bucket: str) -> None:
         first_location.note_unknown(layout.data)  # Marks the board as a copy, if the backup does not say where it came from.

@@ -14,6 +14,8 @@ from board_cli.files import sync, write_atomically
 from board_cli.installation import PROGRAM
 
 FILE = "brokers.json"
+BROKERS = 3  # The default number of brokers, and the replication factor from that number on.
+MIN_ISR = 2
 BROKER_IDS = range(1, 10)  # Each id has its own ports, so this also bounds the ports of a board.
 
 

@@ -7,7 +7,9 @@ from pathlib import Path
 
 from board_cli.deployment import containers, kafka_clients, lock
 from board_cli.deployment.current import deployment
-from board_cli.deployment.layout import BROKERS, PORT_BASE, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
+from board_cli.deployment.ports import PORT_BASE
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
 from board_cli.installation import PROGRAM
@@ -61,10 +63,10 @@ class State:
 
 def running_state(layout: Layout) -> State | None:
     """The state of the supervisor that holds the lock; None when none runs. The file of a killed one is ignored."""
-    pid = lock.holder(layout.lock_file)
+    pid = lock.holder(layout.paths.lock_file)
     if pid is None:
         return None
-    state = State.load(layout.state_file)
+    state = State.load(layout.paths.state_file)
     return state if state is not None and state.pid == pid else State(pid=pid, port_base=PORT_BASE)  # It has saved none yet.
 
 

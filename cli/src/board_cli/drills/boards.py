@@ -4,8 +4,9 @@ from board_lessons import tools
 from board_lessons.drills import DRILLS
 
 from board_cli.deployment.containers import DrillLayout
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
 from board_cli.deployment.loopback import probe
+from board_cli.deployment.membership import BROKERS
 from board_cli.errors import CliError
 from board_cli.services import SERVICES
 

@@ -16,7 +16,8 @@ from board_lessons.text import Text
 from tinykraft_cluster.values import Cluster
 
 from board_cli.clients.api import NoResponse, Refused
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
 from board_cli.deployment.state import ProcessState
 from board_cli.drills import labels, observers, step_events, texts
 from board_cli.drills.direct import DirectWriting

@@ -53,15 +53,15 @@ def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> Drill
     cannot be written.
     """
     held = take_bare(layout)
-    status = actions.read(layout.actions_file)
+    status = actions.read(layout.paths.actions_file)
     if status is not None and status.running:
         held.release()
         raise CliError("an action of the console is running, and would change the result: end it on the page /console/actions")
     try:
-        report.begin(layout.drill_report, name, by=by, replicas=replicas)
+        report.begin(layout.paths.drill_report, name, by=by, replicas=replicas)
     except OSError as error:
         held.release()
-        raise CliError(f"{layout.drill_directory} cannot be written: {error.strerror}") from error
+        raise CliError(f"{layout.paths.drill_directory} cannot be written: {error.strerror}") from error
     return _with_files(layout, held)
 
 
@@ -69,14 +69,15 @@ def take_bare(layout: Layout) -> lock.Lock:
     """Take the drill lock without beginning a run. Raises what `take` does."""
     if Record(layout.data).is_running():  # A purge erases deleted data from all files, Kafka's too.
         raise CliError("a backup or a purge is running, and needs the cluster to itself: wait until it has ended")
-    if lock.holder(layout.drill_lock_file) is None:  # Checked first, because failing to take a held lock needs half a second.
+    # Checked first, because failing to take a held lock needs half a second.
+    if lock.holder(layout.paths.drill_lock_file) is None:
         try:
-            held = lock.take(layout.drill_lock_file)
-            journal.restore(layout.drill_journal)  # Undoes what a dead drill has left.
+            held = lock.take(layout.paths.drill_lock_file)
+            journal.restore(layout.paths.drill_journal)  # Undoes what a dead drill has left.
         except lock.Held:
             pass  # another drill has taken it since the check above
         except OSError as error:
-            raise CliError(f"{layout.drill_directory} cannot be written: {error.strerror}") from error
+            raise CliError(f"{layout.paths.drill_directory} cannot be written: {error.strerror}") from error
         else:
             return held
     run = latest(layout)
@@ -85,46 +86,47 @@ def take_bare(layout: Layout) -> lock.Lock:
 
 def inherited(layout: Layout, descriptor: int) -> DrillLock:
     """Return the drill lock that the supervisor has taken for this process (`board_cli.supervisor.control`)."""
-    return _with_files(layout, lock.inherited(layout.drill_lock_file, descriptor))
+    return _with_files(layout, lock.inherited(layout.paths.drill_lock_file, descriptor))
 
 
 def latest(layout: Layout) -> Run | None:
     """Return the latest run. An unfinished run whose lock is free has died, and is returned as failed."""
-    is_free = lock.holder(layout.drill_lock_file) is None  # Checked before reading, because the drill may finish in between.
-    run = report.read(layout.drill_report)
+    # Checked before reading, because the drill may finish in between.
+    is_free = lock.holder(layout.paths.drill_lock_file) is None
+    run = report.read(layout.paths.drill_report)
     return replace(run, state="failed", problem=DIED) if run is not None and run.state == "running" and is_free else run
 
 
 def restore_dead(layout: Layout) -> bool:
     """Undo the changes of a dead drill, and return whether there were any. False may also mean that it must be retried."""
-    if not layout.drill_journal.exists() or lock.holder(layout.drill_lock_file) is not None:
+    if not layout.paths.drill_journal.exists() or lock.holder(layout.paths.drill_lock_file) is not None:
         return False
     try:
-        held = lock.take(layout.drill_lock_file)
+        held = lock.take(layout.paths.drill_lock_file)
     except (lock.Held, OSError):  # The next drill has the lock and restores the changes itself, or the disk is full.
         return False
-    journal.restore(layout.drill_journal)
+    journal.restore(layout.paths.drill_journal)
     held.release()
     return True
 
 
 def is_suspended(layout: Layout) -> bool:
     """Return whether a drill holds the drill lock, and a signal has stopped it."""
-    pid = lock.holder(layout.drill_lock_file)
+    pid = lock.holder(layout.paths.drill_lock_file)
     return pid is not None and journal.is_suspended(pid)
 
 
 def end(layout: Layout) -> None:
     """End the drill that holds the lock now, if any. It is killed if it does not exit in time."""
-    pid = lock.holder(layout.drill_lock_file)
+    pid = lock.holder(layout.paths.drill_lock_file)
     for numbers in ((signal.SIGTERM, signal.SIGCONT), (signal.SIGKILL,)):  # SIGCONT lets a suspended drill handle SIGTERM.
-        if not pid or lock.holder(layout.drill_lock_file) != pid:
+        if not pid or lock.holder(layout.paths.drill_lock_file) != pid:
             return
         with contextlib.suppress(ProcessLookupError):
             for number in numbers:
                 os.kill(pid, number)
-        wait_until(lambda: lock.holder(layout.drill_lock_file) != pid, END_SECONDS, POLL_SECONDS)
+        wait_until(lambda: lock.holder(layout.paths.drill_lock_file) != pid, END_SECONDS, POLL_SECONDS)
 
 
 def _with_files(layout: Layout, held: lock.Lock) -> DrillLock:
-    return DrillLock(held, Journal(layout.drill_journal), Report(layout.drill_report))
+    return DrillLock(held, Journal(layout.paths.drill_journal), Report(layout.paths.drill_report))

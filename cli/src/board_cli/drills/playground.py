@@ -10,7 +10,7 @@ from tinykraft_celery.options import Options
 from tinykraft_celery.topics import QueueTopics
 
 from board_cli.deployment import kafka_clients
-from board_cli.deployment.layout import BROKERS
+from board_cli.deployment.membership import BROKERS
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.startup.prepare import PARTITIONS

@@ -106,7 +106,7 @@ class SupervisedProcesses:
             self._journal.resume()
 
     def log(self, name: str) -> ProcessLog:
-        return ProcessLog(self._layout.log_directory / f"{self._layout.process_of(name).replace(' ', '-')}.log")
+        return ProcessLog(self._layout.paths.log_directory / f"{self._layout.process_of(name).replace(' ', '-')}.log")
 
     def uses_database(self, name: str, owner: str) -> bool:
         return has_open(running_pid(self.state(name)), self._layout.data / owner)

@@ -10,7 +10,8 @@ from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 from board_cli import manifests
 from board_cli.clients import queues
 from board_cli.deployment.containers import helm_release
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import default_data
@@ -55,10 +56,10 @@ def after_upgrade(layout: Layout, options: argparse.Namespace) -> None:
         brokers.finish_scaling(layout, options.brokers, options.throttle)
     # Repeated from `setup`: Helm does not wait for that Job, and would report success even if adding partitions had failed.
     _create_topics(layout, options)
-    if layout.republish_marker.exists():  # A restore leaves this file.
+    if layout.paths.republish_marker.exists():  # A restore leaves this file.
         wait_for_services(layout)
         repair(layout, say)  # Sends the databases' content to Kafka again, and rebuilds the read models (projections).
-        layout.republish_marker.unlink()
+        layout.paths.republish_marker.unlink()
 
 
 def _check_external_valkey(layout: Layout) -> None:

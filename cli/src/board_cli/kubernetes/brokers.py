@@ -9,7 +9,8 @@ from collections.abc import Iterable
 from tinykraft_cluster.values import Cluster
 
 from board_cli.deployment import containers
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
 from board_cli.errors import CliError
 from board_cli.kubernetes.waiting import say, wait_for
 from board_cli.scaling.running import RunningCluster

@@ -14,8 +14,9 @@ import requests
 from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.clients.people import STAFF, log_in
 from board_cli.deployment import containers
-from board_cli.deployment.layout import PORT_BASE, Layout
+from board_cli.deployment.layout import Layout
 from board_cli.deployment.loopback import new_session
+from board_cli.deployment.ports import PORT_BASE
 from board_cli.errors import CliError
 from board_cli.kubernetes.waiting import RESPONSE_SECONDS, say, wait_for
 

@@ -14,7 +14,8 @@ import time
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from board_cli.deployment.layout import HOST, STOP_TIMEOUT_SECONDS, ProcessSpec
+from board_cli.deployment.ports import HOST
+from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.state import ProcessState
 from board_cli.processes.launching import Fork, Process, launch
 from board_cli.processes.liveness import LivenessProbe

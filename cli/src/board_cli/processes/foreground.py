@@ -9,7 +9,7 @@ import termios
 import traceback
 from typing import NoReturn
 
-from board_cli.deployment.layout import ProcessSpec
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.errors import CliError
 from board_cli.services import SERVICES, Service
 

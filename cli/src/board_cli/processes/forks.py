@@ -18,8 +18,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from typing import IO
 
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
 from board_cli.deployment.preloaded import MODULES
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.processes import fork_server, parenthood, sources
 from board_cli.processes.launching import Forked, Process, launch
 from board_cli.services import IN_CHECKOUT, ROOT
@@ -134,7 +135,7 @@ class Forks:
             # A server that never worked is not tried again, because it would only slow down every start.
             self._can_fork = self._main_server is not None and self._main_server.has_worked
             self._end_main_server()
-            log = self._layout.log_directory / LOG
+            log = self._layout.paths.log_directory / LOG
             self._say(f"{spec.name} starts without the fork server, and takes more memory: {error}; log: {log}")
             return None
 
@@ -164,5 +165,5 @@ class Forks:
         # A forked process overwrites the command line that `ps` shows in place, so a blank argument reserves room for it.
         room = " " * len(os.fsencode(" ".join(template.command)))
         spec = replace(template, command=(sys.executable, *fork_server.PROGRAM, *arguments, room))
-        with (self._layout.log_directory / LOG).open("ab") as log:
+        with (self._layout.paths.log_directory / LOG).open("ab") as log:
             return ForkServer(self._check, lambda stdin: launch(spec, log, self.fork, stdin))

@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Callable
 from typing import IO
 
-from board_cli.deployment.layout import ProcessSpec
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.processes.parenthood import die_with_parent
 from board_cli.waiting import attempts
 

@@ -7,7 +7,7 @@ one. It never blocks the supervisor: a request stays open from one check to the 
 import socket
 import time
 
-from board_cli.deployment.layout import HOST
+from board_cli.deployment.ports import HOST
 
 PERIOD_SECONDS = 10.0
 FAILURE_THRESHOLD = 6

@@ -7,8 +7,8 @@ import tempfile
 from collections.abc import Sequence
 from urllib.parse import quote
 
+from board_cli.deployment.board_config import KAFKA_CONFIG
 from board_cli.deployment.inherited import inherited
-from board_cli.deployment.layout import KAFKA_CONFIG
 from board_cli.services import ROOT, Service
 
 

@@ -13,8 +13,8 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from board_cli.clients.queues import NAMESPACE
 from board_cli.deployment import apache_kafka, kafka_clients
-from board_cli.deployment.layout import BROKERS, MIN_ISR, Layout
-from board_cli.deployment.membership import BROKER_IDS
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKER_IDS, BROKERS, MIN_ISR
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.scaling import controllers
@@ -48,8 +48,9 @@ def free_id(layout: Layout) -> int:
     used_ids = layout.broker_ids
     problem = f"a board has at most {len(BROKER_IDS)}"
     free_ids = [broker_id for broker_id in BROKER_IDS if broker_id not in used_ids]
+    numbers = layout.port_numbers
     for broker_id in sorted(free_ids, key=lambda broker_id: (broker_id < max(used_ids), broker_id)):
-        ports = (layout.broker_port(broker_id), layout.controller_port(broker_id), layout.metrics_port(broker_id))
+        ports = (numbers.broker_port(broker_id), numbers.controller_port(broker_id), numbers.metrics_port(broker_id))
         if (directory := layout.broker_directory(broker_id)).exists():
             problem = f"{directory} is not of a broker of this board; move it away"
         elif busy_ports := [port for port in ports if port_problem(port)]:

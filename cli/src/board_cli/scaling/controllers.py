@@ -10,7 +10,7 @@ from functools import partial
 
 from tinykraft_cluster.values import METADATA_LAG_MAX, Cluster, Voter
 
-from board_cli.deployment.layout import BROKERS
+from board_cli.deployment.membership import BROKERS
 from board_cli.scaling.running import RunningCluster
 
 

@@ -69,7 +69,7 @@ class RunningCluster:
         with self._working(f"waiting for {what}"):
             is_met = any(condition() for _ in (timeout or StallTimeout(WAIT_SECONDS)).attempts(POLL_SECONDS, self._state))
         if not is_met:
-            raise CliError(f"waited {WAIT_SECONDS:.0f} s for {what}; see {PROGRAM} status and {self.layout.log_directory}")
+            raise CliError(f"waited {WAIT_SECONDS:.0f} s for {what}; see {PROGRAM} status and {self.layout.paths.log_directory}")
 
     def _working(self, what: str) -> contextlib.AbstractContextManager[None]:
         return contextlib.nullcontext() if self._is_quiet else working(what)

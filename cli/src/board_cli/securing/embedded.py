@@ -4,7 +4,8 @@ import time
 from collections.abc import Callable
 
 from board_cli.deployment import kafka_clients
-from board_cli.deployment.layout import HOST, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import HOST
 from board_cli.securing import choice
 
 RENEW_SECONDS = 24 * 3600
@@ -21,7 +22,7 @@ class Security:
 
     def prepare(self) -> None:
         """Store whether the board is secured, and write its secrets. Raises OSError, or CliError for bad client properties."""
-        choice.store(self._layout.public_key_file.parent, self._layout.secure)
+        choice.store(self._layout.paths.public_key_file.parent, self._layout.secure)
         if self._layout.secure:
             if self._layout.kafka_config and not self._layout.external_broker:
                 self._tuning = kafka_clients.read(self._layout.kafka_config).tuning()

@@ -7,12 +7,14 @@ import tempfile
 from tinykraft_wire.client.port_check import check_unused
 
 from board_cli.deployment import apache_kafka, first_location, membership
-from board_cli.deployment.layout import BROKERS, HOST, PORT_BASE, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
+from board_cli.deployment.ports import HOST, PORT_BASE
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 
-# Has the id of the cluster to which the data belongs. `layout.cluster_id_file` has the id for formatting new brokers.
+# Has the id of the cluster to which the data belongs. `layout.paths.cluster_id_file` has the id for formatting new brokers.
 CLUSTER_FILE = "cluster-id"
 FREE_BYTES_MIN = 64 * 1024 * 1024
 DISK_HAS = "lost+found"  # The only entry of a newly formatted disk; a directory with just this counts as empty.
@@ -25,8 +27,8 @@ def check_data_directory(layout: Layout) -> None:
         check_restore_finished(layout)
         _check_owner(layout)
         free_bytes = shutil.disk_usage(layout.data).free
-        layout.log_directory.mkdir(exist_ok=True)
-        with tempfile.NamedTemporaryFile(dir=layout.log_directory, prefix=".probe-"):  # Proves that writing works.
+        layout.paths.log_directory.mkdir(exist_ok=True)
+        with tempfile.NamedTemporaryFile(dir=layout.paths.log_directory, prefix=".probe-"):  # Proves that writing works.
             pass
     except OSError as error:
         raise CliError(
@@ -40,7 +42,7 @@ def check_data_directory(layout: Layout) -> None:
 
 
 def check_restore_finished(layout: Layout) -> None:
-    if layout.restore_marker.exists():
+    if layout.paths.restore_marker.exists():
         raise CliError(f"the restore into {layout.data} has not finished; if it was interrupted, run it again")
 
 
@@ -48,15 +50,16 @@ def _check_owner(layout: Layout) -> None:
     """Check that the directory has the cluster id of a board, or only the files that a board creates before its first start."""
     if (layout.data / CLUSTER_FILE).is_file():
         return
-    directories = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
-    directories |= {layout.public_key_file.parent, layout.secrets.root, layout.data / "notes"}
+    paths = layout.paths
+    directories = {paths.state_file.parent, paths.drill_directory, paths.log_directory, paths.ledger_directory}
+    directories |= {paths.public_key_file.parent, layout.secrets.root, layout.data / "notes"}
     # Other commands (simulate, pictures, the lessons' second board) may have created directories before the first ./board up.
     names = "valkey", "simulation", "pictures", "lessons", "uploads", DISK_HAS, *(service.name for service in SERVICES.values())
     directories |= {layout.data / name for name in names}
     for brokers in (1, BROKERS):  # A board begins with one broker or with three, and their directories are named differently.
         variant = Layout(layout.data, brokers=brokers)
         directories |= {layout.data / variant.broker_name(broker_id) for broker_id in variant.broker_ids}
-    files = (layout.cluster_id_file, layout.republish_marker, layout.data / membership.FILE, layout.data / f"{CLUSTER_FILE}.tmp")
+    files = (paths.cluster_id_file, paths.republish_marker, layout.data / membership.FILE, layout.data / f"{CLUSTER_FILE}.tmp")
     for path in sorted(layout.data.iterdir()):
         if path not in files and not (path in directories and path.is_dir()):
             raise CliError(

@@ -253,20 +253,20 @@ def check_cluster(layout: Layout) -> None:
     except KafkaException as error:
         raise CliError(f"the broker at {layout.bootstrap_servers} does not answer: {error.args[0].str()}") from error
     path = layout.data / CLUSTER_FILE
-    if not path.exists() or layout.republish_marker.exists():
+    if not path.exists() or layout.paths.republish_marker.exists():
         write_atomically(path, cluster_id + "\n")
     stored_id = path.read_text().strip()
     if stored_id != cluster_id:
         raise CliError(
             f"the data in {layout.data} belongs to the cluster {stored_id}, the broker at {layout.bootstrap_servers} is of the "
             f"cluster {cluster_id}; use another data directory with --data DIR. If that cluster is lost for good, "
-            f"create the empty file {layout.republish_marker}: the next start fills this one from the databases"
+            f"create the empty file {layout.paths.republish_marker}: the next start fills this one from the databases"
         )
     if not layout.external_broker and layout.brokers == 1 and not (layout.data / broker_count.SINGLE_FILE).exists():
         write_atomically(layout.data / broker_count.SINGLE_FILE, "")
-    if not layout.external_broker and not layout.cluster_id_file.exists():
+    if not layout.external_broker and not layout.paths.cluster_id_file.exists():
         # With this file, a single broker that loses its directory comes back with the same cluster id, as three brokers do.
-        write_atomically(layout.cluster_id_file, cluster_id + "\n")
+        write_atomically(layout.paths.cluster_id_file, cluster_id + "\n")
 
 
 def spread_leaders(layout: Layout, check: Check) -> None:

@@ -10,7 +10,8 @@ import subprocess
 from dataclasses import replace
 
 from board_cli.deployment import kafka_clients
-from board_cli.deployment.layout import HOST, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import HOST
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
 from board_cli.startup.steps import REQUEST_TIMEOUT_SECONDS
@@ -44,5 +45,5 @@ def after_start(layout: Layout) -> None:
     command = (tinykraft(), "metadata-quorum", *kafka_clients.options(layout), "describe", "--status")
     with contextlib.suppress(subprocess.TimeoutExpired):
         status = subprocess.run(command, capture_output=True, text=True, timeout=REQUEST_TIMEOUT_SECONDS, check=False).stdout
-        if all(f'{HOST}:{layout.controller_port(node)}"' in status for node in membership.controllers):
+        if all(f'{HOST}:{layout.port_numbers.controller_port(node)}"' in status for node in membership.controllers):
             replace(membership, quorum_port_base=layout.port_base).save(layout.data)

@@ -8,7 +8,8 @@ import tempfile
 import time
 import uuid
 
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
 from board_cli.errors import CliError
 from board_cli.processes.activity import wait_for_exit
 from board_cli.processes.child import LOG_TAIL_LINES
@@ -23,9 +24,9 @@ ZEROS_BYTES_MAX = 1 << 20  # ext4 leaves at most the rest of one block.
 
 def name_cluster(layout: Layout) -> None:
     """Choose the id of a cluster of several brokers, once: before the first of them formats its directory."""
-    if len(layout.broker_ids) > 1 and not layout.cluster_id_file.exists():
+    if len(layout.broker_ids) > 1 and not layout.paths.cluster_id_file.exists():
         cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
-        layout.cluster_id_file.write_text(cluster_id + "\n")
+        layout.paths.cluster_id_file.write_text(cluster_id + "\n")
 
 
 def prepare_recovery(layout: Layout) -> None:
@@ -44,11 +45,11 @@ def prepare_recovery(layout: Layout) -> None:
 
 def make_keys(layout: Layout, check: Check, fork: Fork | None = None) -> None:
     """Create missing keys for signing and verifying tokens."""
-    if all(path.exists() for path in (layout.public_key_file, *layout.private_key_files.values())):
+    if all(path.exists() for path in (layout.paths.public_key_file, *layout.paths.private_key_files.values())):
         return
     for service in SERVICES.values():
         if service.keys:
-            layout.public_key_file.parent.mkdir(mode=0o700, exist_ok=True)
+            layout.paths.public_key_file.parent.mkdir(mode=0o700, exist_ok=True)
             _manage(layout, service, check, fork, "keys")
 
 

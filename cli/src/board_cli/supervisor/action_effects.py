@@ -13,7 +13,8 @@ from typing import Protocol
 
 from board_lessons.actions import LOAD_OPTIONS, Kind, State
 
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.processes import container_parent
 from board_cli.processes.child import Child
 from board_cli.processes.parent_client import HEARTBEAT, Parents

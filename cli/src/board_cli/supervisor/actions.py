@@ -16,7 +16,8 @@ from board_lessons.actions import REBUILD_SECONDS_MAX, SECONDS, Action, Kind, St
 
 from board_cli.deployment import clubs
 from board_cli.deployment.containers import DrillLayout
-from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS
 from board_cli.drills import boards, drill_lock
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
@@ -76,7 +77,7 @@ class Actions:
             self.tick()
             if not self._ending:
                 break
-        self._layout.actions_file.unlink(missing_ok=True)
+        self._layout.paths.actions_file.unlink(missing_ok=True)
 
     def _start(self, key: Key) -> None:
         _require_learners_board(self._layout)
@@ -84,7 +85,7 @@ class Actions:
             return
         kind, group = key
         seconds = REBUILD_SECONDS_MAX if kind == Kind.REBUILD else SECONDS
-        log = self._layout.log_file(f"{group} {kind}".strip())
+        log = self._layout.paths.log_file(f"{group} {kind}".strip())
         held = drill_lock.take_bare(self._layout)  # A drill that takes it next finds this action in the file.
         try:
             self._running[key] = self._begin_effect(kind, group, log)
@@ -122,7 +123,7 @@ class Actions:
         status = Status(services, list(self._listed.values()))
         if status != self._published:
             with contextlib.suppress(OSError):  # A full disk must not end the board. The next tick tries again.
-                write_atomically(self._layout.actions_file, status.encode())
+                write_atomically(self._layout.paths.actions_file, status.encode())
                 self._published = status
 
 

@@ -35,9 +35,9 @@ TICK_SECONDS = 3.0
 
 def serve(layout: DrillLayout) -> None:
     """Run until the container is stopped. Raises CliError or OSError if the volume `data` cannot be used."""
-    for directory in (layout.control_token_file.parent, layout.drill_directory, layout.log_directory):
+    for directory in (layout.paths.control_token_file.parent, layout.paths.drill_directory, layout.paths.log_directory):
         directory.mkdir(exist_ok=True)
-    layout.control_token_file.unlink(missing_ok=True)  # Without the token, web shows no buttons.
+    layout.paths.control_token_file.unlink(missing_ok=True)  # Without the token, web shows no buttons.
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     with contextlib.closing(DrillBrokerRemover(layout, Terminal().say)) as remover:
         if drills_are_on(os.environ):
@@ -53,7 +53,7 @@ def serve(layout: DrillLayout) -> None:
 def _serve_control_port(layout: DrillLayout, remover: DrillBrokerRemover) -> NoReturn:
     has_own_brokers = os.environ["BOARD_COMPOSE_BROKER_IMAGE"] in OWN_BROKER_IMAGES
     write_atomically(layout.offered_file, " ".join(boards.under_compose(has_own_brokers=has_own_brokers)))
-    log_rotator = LogRotator(layout.log_directory)  # Drills and actions log to the volume, which Docker does not rotate.
+    log_rotator = LogRotator(layout.paths.log_directory)  # Drills and actions log to the volume, which Docker does not rotate.
     with (
         contextlib.closing(Actions(layout, StoppedContainer)) as actions,
         contextlib.closing(Control(layout, actions.respond)) as control,

@@ -19,7 +19,8 @@ from urllib.parse import urlsplit
 from board_lessons.drills import DRILLS
 
 from board_cli.deployment.containers import DrillLayout
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
 from board_cli.drills import boards, drill_lock
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
@@ -44,10 +45,10 @@ class Control:
         self._more_routes = more_routes
         self._drill: Child | None = None
         try:
-            self._server = Server(layout.control_host, layout.control_port, self.respond)
+            self._server = Server(layout.control_host, layout.port_numbers.control_port, self.respond)
         except OSError as error:
-            raise CliError(f"the control port {layout.control_port} is not available: {error.strerror}") from error
-        self._token = _new_token(layout.control_token_file)
+            raise CliError(f"the control port {layout.port_numbers.control_port} is not available: {error.strerror}") from error
+        self._token = _new_token(layout.paths.control_token_file)
 
     def interrupt_by(self, wakeup: socket.socket) -> None:
         """Make `serve` return early when bytes arrive on this socket."""
@@ -67,7 +68,7 @@ class Control:
         if self._drill is not None:
             self._drill.signal(signal.SIGTERM)
             self._drill.ends_within(drill_lock.END_SECONDS)
-        self._layout.control_token_file.unlink(missing_ok=True)
+        self._layout.paths.control_token_file.unlink(missing_ok=True)
 
     def respond(self, request: Request) -> Response:
         hosts = LOOPBACK | {self._layout.control_host}
@@ -105,7 +106,7 @@ class Control:
     def _start(self, name: str, replicas: int, by: str) -> None:
         """Start a drill as a child that inherits the drill lock. Raises Busy if another one runs, or CliError on failure."""
         taken = drill_lock.take(self._layout, name, by=by, replicas=replicas)
-        drill = Child(self._layout.drill(name, replicas, taken.lock.descriptor), self._layout.log_directory / "drill.log")
+        drill = Child(self._layout.drill(name, replicas, taken.lock.descriptor), self._layout.paths.log_directory / "drill.log")
         try:
             drill.start()
         except OSError as error:

@@ -8,8 +8,9 @@ import time
 from collections.abc import Callable
 
 from board_cli.deployment import lock
-from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import Membership
+from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.processes.child import Child
 
 RETRY_SECONDS = 60.0
@@ -30,12 +31,12 @@ class DrillBrokerRemover:
             return
         if not membership.is_of_drill:  # The flag means that a drill has added the broker `membership.removing`.
             self._retry_at = 0.0
-        elif time.monotonic() >= self._retry_at and lock.holder(layout.drill_lock_file) is None:
+        elif time.monotonic() >= self._retry_at and lock.holder(layout.paths.drill_lock_file) is None:
             self._retry_at = time.monotonic() + RETRY_SECONDS
             self._say(f"a drill has left broker {membership.removing} behind; removing it")
             command = (sys.executable, "-P", "-m", "board_cli", "brokers", "remove", str(membership.removing))
             spec = ProcessSpec("drill", (*command, "--data", str(layout.data)), layout.data, dict(os.environ), stage=0, port=0)
-            child = Child(spec, layout.log_directory / "drill.log")
+            child = Child(spec, layout.paths.log_directory / "drill.log")
             with contextlib.suppress(OSError):  # It is retried, and `board status` shows the unfinished removal.
                 child.start()
                 self._child = child

@@ -17,7 +17,9 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from board_cli.clients.notes import note_failed_backup
-from board_cli.deployment.layout import HOST, STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import HOST
+from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
 from board_cli.processes.child import READY_PROBE_TIMEOUT_SECONDS, Child
@@ -36,7 +38,7 @@ class NightlyBackups:
 
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
-        self._log_path = layout.log_directory / "backup.log"
+        self._log_path = layout.paths.log_directory / "backup.log"
         self._directory = layout.data / "backups"
         self._next_poll_at = time.monotonic() + START_SECONDS
         setting = os.environ.get("BOARD_BACKUPS", "").strip()
@@ -148,7 +150,7 @@ def _checked_directory(setting: str, data: Path) -> Path:
 
 def _time_zone_of_club(layout: Layout) -> ZoneInfo | None:
     """Ask web, since staff choose the mode and the time zone. Return None if the board is no club, or web does not answer."""
-    port = layout.web_port(SERVICES["web"])
+    port = layout.port_numbers.web_port(SERVICES["web"])
     try:
         with closing(http.client.HTTPConnection(HOST, port, READY_PROBE_TIMEOUT_SECONDS)) as web:
             web.request("GET", "/v1/site")

@@ -8,7 +8,8 @@ import time
 
 from board_cli.clients.notes import note_purge
 from board_cli.deployment import lock
-from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.purge_record import RETRY_SECONDS, Record
 from board_cli.processes.child import Child
 
@@ -25,7 +26,7 @@ class Timer:
         note_purge(layout.data)  # Updates what the staff's health page shows about the purge.
         command = (sys.executable, "-P", "-m", "board_cli", "purge", "--job", "--data", str(layout.data))
         self._child = Child(
-            ProcessSpec("purge", command, layout.data, dict(os.environ), 0, 0), layout.log_directory / "purge.log"
+            ProcessSpec("purge", command, layout.data, dict(os.environ), 0, 0), layout.paths.log_directory / "purge.log"
         )
         # This pause keeps a job that cannot even record its failure from being restarted at once.
         self._pause_seconds = min(RETRY_SECONDS, seconds)
@@ -37,7 +38,7 @@ class Timer:
             return
         self._next_poll_at = time.monotonic() + POLL_SECONDS
         with contextlib.suppress(OSError):  # `board status` reports a purge that is overdue.
-            if self._record.is_due() and lock.holder(self._layout.drill_lock_file) is None:
+            if self._record.is_due() and lock.holder(self._layout.paths.drill_lock_file) is None:
                 self._next_poll_at = time.monotonic() + self._pause_seconds
                 self._child.start()
 

@@ -5,7 +5,8 @@ import sys
 import time
 from pathlib import Path
 
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.processes.launching import Process, launch
 
 RETRY_SECONDS = 10.0

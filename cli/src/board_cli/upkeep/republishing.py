@@ -44,7 +44,8 @@ def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = Fa
         say(f"republishing {service.name}")
         done = republish_service(layout, service, *(["--accept-loss"] if accept_loss else []), check=check)
         say(f"{service.name}: {done['events']} events; corrected {done['raised']} rows, deleted {done['deleted']}")
-        if done["fault"] in LOSSES and ledger.set_aside(layout.ledger_directory):  # The load generator's record of its writes.
+        # The ledger is the load generator's record of its writes.
+        if done["fault"] in LOSSES and ledger.set_aside(layout.paths.ledger_directory):
             say("the ledger of `load` has writes that the database has lost; `verify` no longer reads it")
     for service in SERVICES.values():
         if service.group:

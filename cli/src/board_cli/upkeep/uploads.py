@@ -48,7 +48,7 @@ def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
     bucket = uploads_record.bucket_of_shell() or record.bucket
     if record.moving:  # The source and destination of an unfinished `move-uploads`.
         warn(f"a move is unfinished; stop the board and run {PROGRAM} move-uploads {record.moving[1] or 'directory'}")
-    if not bucket or lock.holder(layout.lock_file) is not None:  # A held lock means that the board runs already.
+    if not bucket or lock.holder(layout.paths.lock_file) is not None:  # A held lock means that the board runs already.
         return
     if original := uploads_record.original_of(layout.data):
         raise CliError(

@@ -19,7 +19,8 @@ from pathlib import Path
 from typing import IO
 
 from board_cli.deployment.current import deployment
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.errors import CliError
 from board_cli.processes import fork_server
 from board_cli.processes.forks import ForkServer

@@ -1,6 +1,6 @@
 """Checks and locks the directory that a backup is restored into, and cleans it up after a failure.
 
-`Layout.restore_marker` exists from before the first change until everything is on disk. No board starts on such a directory, and
+`paths.restore_marker` exists from before the first change until everything is on disk. No board starts on such a directory, and
 the next restore replaces its content. The directory is filled in place, because it may be the root of a file system.
 """
 
@@ -24,7 +24,7 @@ def check(layout: Layout) -> None:
     """Check the directory without changing it. Raises CliError if it is in use or not empty, and OSError if it is unreadable."""
     if layout.data.exists() and not layout.data.is_dir():
         raise CliError(f"{layout.data} is not a directory; choose a new or an empty one with --data DIR")
-    if (pid := lock.holder(layout.lock_file)) is not None:
+    if (pid := lock.holder(layout.paths.lock_file)) is not None:
         raise _in_use(layout, pid)
     _check_empty(layout)
 
@@ -33,9 +33,9 @@ def _check_empty(layout: Layout) -> None:
     # On a server, each database says itself whether it is empty.
     if not deployment().has_database_files or not layout.data.exists():
         return
-    allowed = {layout.data / DISK_HAS, layout.lock_file.parent}  # DISK_HAS is "lost+found".
-    if layout.restore_marker.exists():
-        allowed |= {layout.restore_marker, *_restored(layout)}
+    allowed = {layout.data / DISK_HAS, layout.paths.lock_file.parent}  # DISK_HAS is "lost+found".
+    if layout.paths.restore_marker.exists():
+        allowed |= {layout.paths.restore_marker, *_restored(layout)}
     if others := set(layout.data.iterdir()) - allowed:
         raise CliError(
             f"{layout.data} is not empty: it holds {min(others).name}. Nothing was changed; "
@@ -46,7 +46,7 @@ def _check_empty(layout: Layout) -> None:
 def check_space(layout: Layout, needed: int) -> None:
     """Raises CliError unless the disk has room for `needed` bytes and a reserve, and OSError if it cannot be read."""
     free = shutil.disk_usage(next(path for path in (layout.data, *layout.data.parents) if path.exists())).free
-    if layout.restore_marker.exists():
+    if layout.paths.restore_marker.exists():
         free += sum(file.stat().st_size for path in _restored(layout) for file in path.rglob("*") if file.is_file())
     if free < needed + FREE_BYTES_MIN:
         raise CliError(
@@ -64,7 +64,7 @@ def filling(layout: Layout) -> Iterator[None]:
     is_new = not layout.data.exists()
     layout.data.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
-        held = lock.take(layout.lock_file)
+        held = lock.take(layout.paths.lock_file)
     except lock.Held as other:
         raise _in_use(layout, other.pid) from None
     try:
@@ -74,7 +74,7 @@ def filling(layout: Layout) -> Iterator[None]:
     finally:
         held.release()
         with suppress(OSError):  # These directories are removed only if they are empty.
-            layout.lock_file.parent.rmdir()
+            layout.paths.lock_file.parent.rmdir()
             if is_new:
                 layout.data.rmdir()
 
@@ -82,29 +82,29 @@ def filling(layout: Layout) -> Iterator[None]:
 @contextmanager
 def _marked(layout: Layout) -> Iterator[None]:
     """Keep the restore marker on disk during the block, after clearing what an interrupted restore has left."""
-    if layout.restore_marker.exists():
+    if layout.paths.restore_marker.exists():
         _clear(layout)
-    layout.restore_marker.touch()
+    layout.paths.restore_marker.touch()
     try:
         sync(layout.data)
         yield
-        layout.republish_marker.touch()  # Makes the next start fill the Kafka log from the restored databases.
+        layout.paths.republish_marker.touch()  # Makes the next start fill the Kafka log from the restored databases.
         sync(layout.data)
     except BaseException:
         # In containers the rows are in PostgreSQL, which this cannot clear, so the restore marker stays.
         if deployment().has_database_files:
             with suppress(OSError):
                 _clear(layout)
-                layout.restore_marker.unlink()
+                layout.paths.restore_marker.unlink()
         raise
-    layout.restore_marker.unlink()
+    layout.paths.restore_marker.unlink()
     sync(layout.data)
 
 
 def _restored(layout: Layout) -> list[Path]:
     """Return the paths that a restore creates."""
     names = (KEYS, UPLOADS, *(service.name for service in SERVICES.values() if service.database))
-    return [layout.republish_marker, *(layout.data / name for name in names)]
+    return [layout.paths.republish_marker, *(layout.data / name for name in names)]
 
 
 def _clear(layout: Layout) -> None:
@@ -116,7 +116,7 @@ def _clear(layout: Layout) -> None:
 
 
 def _in_use(layout: Layout, pid: int) -> CliError:
-    if layout.restore_marker.exists():
+    if layout.paths.restore_marker.exists():
         return CliError(f"another restore into {layout.data} is running (process {pid}); wait for its end")
     return CliError(
         f"a board runs on {layout.data} (process {pid}). Nothing was changed; choose a new directory with --data DIR, "

@@ -12,5 +12,5 @@ def path_of(layout: Layout, member: str) -> Path:
     directory, _, name = member.partition("/")
     if directory == KEYS:
         public, private = deployment().key_directories(layout)
-        return (public if name == layout.public_key_file.name else private) / name
+        return (public if name == layout.paths.public_key_file.name else private) / name
     return layout.data / UPLOADS / name

@@ -30,13 +30,13 @@ def empty_logs(layout: Layout) -> None:
 
     The processes have them open for appending, so they continue at the new end. Raises OSError if a log cannot be truncated.
     """
-    for path in layout.log_directory.glob("*.log"):
+    for path in layout.paths.log_directory.glob("*.log"):
         if not path.name.startswith(KEPT_LOGS):
             path.write_bytes(b"")
             with path.open("a") as log:
                 log.write(f"emptied by the purge at {datetime.now(UTC).isoformat(timespec='seconds')}\n")
     # This comes last, because a concurrent rotation may have copied a log just before it was truncated.
-    for path in layout.log_directory.glob(f"*.log{ROTATED_SUFFIX}"):
+    for path in layout.paths.log_directory.glob(f"*.log{ROTATED_SUFFIX}"):
         if not path.name.startswith(KEPT_LOGS):
             path.unlink(missing_ok=True)
 
@@ -45,4 +45,4 @@ def remove_drill_report(layout: Layout) -> None:
     """Remove the report of the last drill (failure experiment), which names the account that started it. Raises OSError."""
     run = drill_lock.latest(layout)
     if run is None or run.state != "running":
-        layout.drill_report.unlink(missing_ok=True)
+        layout.paths.drill_report.unlink(missing_ok=True)
