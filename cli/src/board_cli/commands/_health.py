@@ -9,8 +9,8 @@ from enum import Enum
 
 import requests
 
-from board_cli.deployment.layout import ProcessSpec
 from board_cli.deployment.loopback import probe
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.deployment.state import ProcessState
 from board_cli.upkeep import republishing
 

@@ -17,9 +17,10 @@ from board_cli.commands import _health
 from board_cli.commands._health import Condition, Health
 from board_cli.deployment import lock, memory
 from board_cli.deployment.current import deployment
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
 from board_cli.deployment.loopback import probe
 from board_cli.deployment.membership import stored
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.deployment.purge_record import Record
 from board_cli.deployment.state import ProcessState, State, require_running
 from board_cli.drills import drill_lock
@@ -59,12 +60,12 @@ def run(arguments: argparse.Namespace) -> int:
     for finding in findings:
         terminal.say(finding.text)
     healthy &= not any(finding.is_fault for finding in findings)
-    if layout.unfinished_republish_marker.exists():
+    if layout.paths.unfinished_republish_marker.exists():
         terminal.say(f"republish: it has not ended; unless it is still running, run {PROGRAM} republish again")
         healthy = False
     membership = stored(layout.data) or layout.membership  # Under Compose, only a drill stores one.
     if resume_advice := membership.unfinished:
-        is_running = lock.holder(layout.drill_lock_file) is not None  # `./board brokers` holds the lock of the drills.
+        is_running = lock.holder(layout.paths.drill_lock_file) is not None  # `./board brokers` holds the lock of the drills.
         terminal.say(f"brokers: {'one is being added or removed' if is_running else resume_advice}")
         healthy &= is_running  # A change of the brokers is a fault only if it was interrupted.
     purge_line, is_fault = Record(layout.data).finding()

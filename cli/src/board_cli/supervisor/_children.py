@@ -9,8 +9,9 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import Membership
+from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.state import State
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -42,7 +43,7 @@ class Children:
         self.all[:] = [self._child(spec) for spec in self._layout.processes()]
 
     def _child(self, spec: ProcessSpec) -> Child:
-        return Child(spec, self._layout.log_file(spec.name), self._forks.fork)
+        return Child(spec, self._layout.paths.log_file(spec.name), self._forks.fork)
 
     def start(self, child: Child) -> None:
         child.state.known_brokers = list(self.membership.brokers)
@@ -117,9 +118,9 @@ class Children:
         self._state.processes = [child.state for child in self.all]
         self._state.fork_server_pid = self._forks.pid
         try:
-            self._state.save(self._layout.state_file)
+            self._state.save(self._layout.paths.state_file)
             self.is_state_written = True
         except OSError as error:
             if self.is_state_written:  # Report only the first failure.
-                self._say(f"cannot write {self._layout.state_file}, {PROGRAM} status is out of date: {error.strerror}")
+                self._say(f"cannot write {self._layout.paths.state_file}, {PROGRAM} status is out of date: {error.strerror}")
             self.is_state_written = False

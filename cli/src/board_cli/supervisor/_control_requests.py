@@ -72,7 +72,7 @@ class ControlRequests:
             child.restart_at = now
 
     def _check_request(self, action: Action, names: list[str]) -> None:
-        if lock.holder(self._layout.drill_lock_file) is not None:
+        if lock.holder(self._layout.paths.drill_lock_file) is not None:
             raise CliError("a drill or a change of the brokers is running; try again when it has ended")
         self._check_names(action, names)
 
@@ -84,7 +84,7 @@ class ControlRequests:
                 raise CliError(f"{name} runs under {PROGRAM} dev; end it in that terminal")
 
     def _is_in_dev(self, name: str) -> bool:
-        return lock.holder(self._layout.dev_lock_file(name)) is not None
+        return lock.holder(self._layout.paths.dev_lock_file(name)) is not None
 
     def _set_status(self, child: Child, status: str) -> None:
         if child.state.status != status:

@@ -31,7 +31,7 @@ class Monitor:
         self._children = children
         self._restarter = restarter
         self._raise_if_stopped = raise_if_stopped
-        self._log_rotator = LogRotator(layout.log_directory)
+        self._log_rotator = LogRotator(layout.paths.log_directory)
 
     def during(self, what: str) -> Check:
         """Return the check for a step of the start, which also says now and then that the step goes on."""
@@ -93,4 +93,4 @@ class Monitor:
     def is_idle(self) -> bool:
         """Return whether no change is expected, so that the next `tick` can wait."""
         is_ready = all(child.state.status in ("ready", "stopped") for child in self._children)
-        return is_ready and self._children.is_state_written and lock.holder(self._layout.drill_lock_file) is None
+        return is_ready and self._children.is_state_written and lock.holder(self._layout.paths.drill_lock_file) is None

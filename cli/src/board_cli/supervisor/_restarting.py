@@ -75,7 +75,7 @@ class Restarter:
 
     def _is_held(self, child: Child) -> bool:
         """Return whether a drill keeps the child stopped. Ask after the exit: a drill writes its journal before it kills."""
-        return child.spec.name in journal.held(self._layout.drill_journal)
+        return child.spec.name in journal.held(self._layout.paths.drill_journal)
 
     def _hold(self, child: Child, cause: str, now: float) -> None:
         """Record that a drill has ended the child, which restarts as soon as the drill releases it."""

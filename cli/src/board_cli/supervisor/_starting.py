@@ -49,7 +49,7 @@ class Starter:
         if self._layout.low_memory and bytecode.MISSING.exists():
             self._say("compiling bytecode (once), which saves memory")
             run_in_fork(bytecode.compile_libraries, self._monitor.during("compiling bytecode"), self._say)
-        has_earlier_log = (self._layout.data / CLUSTER_FILE).exists() and not self._layout.republish_marker.exists()
+        has_earlier_log = (self._layout.data / CLUSTER_FILE).exists() and not self._layout.paths.republish_marker.exists()
         self._prepare_data_directory()
         self._prepare_children()
         for stage in sorted({child.spec.stage for child in self._children}):
@@ -66,10 +66,10 @@ class Starter:
         self._forks.close_startup_servers()
         quorum_addresses.after_start(self._layout)
         run_in_fork(self._spread_leaders, self._monitor.during("electing leaders"), self._say)
-        if self._layout.republish_marker.exists():  # After a restore, the log is refilled from the databases.
+        if self._layout.paths.republish_marker.exists():  # After a restore, the log is refilled from the databases.
             # With `tick`, a worker that dies meanwhile is started again.
             republishing.repair(self._layout, self._say, check=self._monitor.tick)
-            self._layout.republish_marker.unlink(missing_ok=True)
+            self._layout.paths.republish_marker.unlink(missing_ok=True)
 
     def _prepare_data_directory(self) -> None:
         self._security.prepare()  # Writes the secrets of a secured board.

@@ -139,7 +139,7 @@ class Supervisor:
             self._reloading.close()
             self._forks.close()
             self._children.stop_all()
-            for path in (self.layout.state_file, self.layout.state_file.with_suffix(".tmp")):
+            for path in (self.layout.paths.state_file, self.layout.paths.state_file.with_suffix(".tmp")):
                 with contextlib.suppress(OSError):
                     path.unlink()
             directory_lock.release()
@@ -183,11 +183,11 @@ def _signal_wakeup() -> Iterator[socket.socket]:
 def take_lock(layout: Layout) -> lock.Lock:
     """Lock the data directory for this process. Raises CliError if another board has the lock, or it cannot be written."""
     try:
-        return lock.take(layout.lock_file)
+        return lock.take(layout.paths.lock_file)
     except lock.Held as held:
         raise already_running(layout, held.pid) from None
     except OSError as error:
-        raise CliError(f"{layout.lock_file} cannot be written: {explain(error)}") from error
+        raise CliError(f"{layout.paths.lock_file} cannot be written: {explain(error)}") from error
 
 
 def already_running(layout: Layout, pid: int) -> CliError:
