@@ -75,3 +75,16 @@ def test_if_match_also_holds_under_the_setting(ids: list[int]) -> None:
     choose(True)
     for article_id in ids:
         assert client_of(AUTHOR).delete(f"/v1/articles/{article_id}", headers={"If-Match": '"old"'}).status_code == 412
+
+
+@on_sqlite
+def test_bulk_removal_goes_on_after_an_article_that_was_deleted_meanwhile(
+    ids: list[int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def delete_the_newest(url: str, **query: Any) -> Any:
+        Article.objects.filter(id=ids[1]).delete()
+        return {"items": [], "next_cursor": None}
+
+    choose(True)
+    monkeypatch.setattr(withdrawing._neighbours, "get", delete_the_newest)
+    assert client_of(AUTHOR).delete(ALL_OF_AUTHOR).json() == {"removed": 1, "remaining": 0}

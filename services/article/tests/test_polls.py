@@ -239,3 +239,22 @@ def test_polls_from_before_the_migration_are_published_once_in_their_version() -
     (event,) = outbox_events()[earlier_count:]
     assert visible.endswith(event.subject)
     assert (event.data["version"], event.data["poll_text"]) == (1, "Who is coming?\nyes\nno")
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_two_overlapping_removals_keep_a_vote_only_once() -> None:
+    """Both have listed the vote before either has locked its article."""
+    path = path_of_new()
+    vote(path, VOTER, 0)
+    edit(path, closes_at=now())
+    assert polls.vote_anonymize(Article.objects.get(), VOTER)
+    assert not polls.vote_anonymize(Article.objects.get(), VOTER)
+    assert counts(path) == [1, 0]
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_republish_invents_no_deletion_for_an_article_of_which_only_votes_are_left() -> None:
+    table = Articles()
+    logged = Logged(table, {"article-votes": LoggedPart(5, "a digest", {}, None)})
+    with transaction.atomic():
+        assert list(table.restate({100: logged})) == []

@@ -57,3 +57,11 @@ def test_removal_spares_an_article_that_was_touched_meanwhile(change, monkeypatc
         article_update(article_id=ID, by=WRITER, content="Mine")
     repairing.articles_repair([{"id": str(ID), "remove": True}])
     assert Article.objects.filter(id=ID).exists() == (change is not None)
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_repeated_removal_publishes_nothing(monkeypatch):
+    monkeypatch.setattr(repairing._neighbours, "get", lambda url: {"comment_count": 0})
+    event_count = OutboxEvent.objects.count()
+    repairing.articles_repair([{"id": str(ID), "remove": True}] * 2)
+    assert OutboxEvent.objects.count() == event_count + 1

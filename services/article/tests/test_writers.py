@@ -52,3 +52,11 @@ def test_removal_works_in_batches_and_is_logged_once_if_staff_do_it(posts: list[
         assert [event.subject for event in outbox_events() if event.type == event_type] == posts
     assert list(Article.objects.values_list("writer_id", "like_count")) == [(OTHER.id, 1)]
     assert removals() == [(action, "7", "9", "spam") for action in ("remove_articles", "remove_likes") if by.is_staff]
+
+
+def test_list_is_filtered_by_a_literal_part_of_the_content() -> None:
+    wanted = services.article_create(board_id=1, title="t", content="Now 50% off", by=WRITER)
+    services.article_create(board_id=1, title="t", content="Now 50 left", by=WRITER)
+    services.article_create(board_id=1, title="t", content="Now 50% off", by=OTHER)
+    items = client_of(WRITER.id).get("/v1/writers/7/articles", {"containing": "50%"}).json()["items"]
+    assert [item["id"] for item in items] == [str(wanted.id)]

@@ -7,6 +7,7 @@ comments.
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_services import BoardServices
@@ -14,7 +15,11 @@ from comment import articles
 from comment.api import comments, writers
 from comment.models import Comment
 from django.test import Client
+from private_reading import Reading, reading
 from service_suite import client_of
+from servicekit.rest.problems import Unavailable
+
+__all__ = ["reading"]
 
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 AUTHOR, WRITER, STAFF = 7, 8, 9
@@ -191,3 +196,46 @@ def test_a_private_comment_looks_like_a_missing_one(others: BoardServices, monke
     while_private = responses()
     assert client_of(WRITER).delete(path).status_code == 204
     assert while_private == responses()
+
+
+def test_deletion_of_an_article_is_revealed_only_to_the_readers_of_its_board(others: BoardServices, reading: Reading) -> None:
+    reading.set(boards={1: "everybody", 2: "staff"}, posts={101: 1, 102: 2})
+    assert Client().get("/v1/comments?article_id=101").status_code == 410
+    assert Client().get("/v1/comments?article_id=102").status_code == 404
+
+
+def test_read_view_does_not_stand_in_once_a_board_is_private(others: BoardServices, reading: Reading) -> None:
+    path = f"/v1/comments?article_id={others.article()['id']}"
+    reading.set(boards={1: "everybody", 2: "staff"})
+    assert Client().get(path).status_code == 200
+    others.down = {"article"}
+    assert Client().get(path).status_code == 503
+
+
+def test_services_that_time_out_delay_only_the_first_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(articles, "CIRCUIT_OPEN_SECONDS", 3600)
+    client = articles.Articles()
+    request = Mock(side_effect=Unavailable("timed out"))
+    monkeypatch.setattr(client._neighbours, "get", request)
+    monkeypatch.setattr(articles, "TIMEOUT_SECONDS", 0)
+    for _ in range(3):
+        assert client.readable([100], None) == {100}
+    assert request.call_count == 2  # One went to the article service, and one to read-view.
+
+
+def test_cache_of_closed_articles_is_bounded(others: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(articles, "CACHE_ENTRIES_MAX", 1)
+    client = articles.Articles()
+    hidden_ids = [int(others.article(hidden_reason="spam")["id"]) for _ in range(3)]
+    for article_id in hidden_ids:
+        assert client.readable([article_id], None) == set()
+    assert list(client._closed) == hidden_ids[-1:]
+
+
+def test_writers_comments_are_filtered_by_a_literal_part_of_the_content(others: BoardServices) -> None:
+    article_id = others.article()["id"]
+    write(article_id, content="Now 50% off")
+    write(article_id, content="Now 50 left")
+    for scope in writers.SCOPES:
+        page = client_of(WRITER).get("/v1/writers/8/comments", {"containing": "50%", "scope": scope}).json()
+        assert [item["content"] for item in page["items"]] == ["Now 50% off"]

@@ -77,3 +77,11 @@ def test_comments_are_deleted_if_only_one_service_reports_the_articles_deletion(
     write_comment_and_reply(deleted_article(others))
     erasing.delete_orphans(timezone.now())
     assert not Comment.objects.exists()
+
+
+def test_purge_fails_and_deletes_nothing_if_the_article_service_lacks_the_route(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_comment_and_reply(100)
+    monkeypatch.setattr(erasing.Neighbours, "get", lambda *_, **query: None)
+    with pytest.raises(CommandError, match=r"404 at .*/v1/articles/access"):
+        call_command("purge", "before", "--began", timezone.now().isoformat())
+    assert Comment.objects.count() == 2

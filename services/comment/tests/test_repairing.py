@@ -7,6 +7,7 @@ from comment.models import Comment
 from comment.services import comment_create, comment_delete, comment_update
 from comment.upkeep.importing import comments_import
 from comment.upkeep.repairing import comments_repair, imported_texts
+from rest_framework.exceptions import ValidationError
 from servicekit.ids import IMPORT_MARK, IMPORT_STEP
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest.identity import Caller
@@ -51,3 +52,11 @@ def test_removal_spares_comments_while_a_member_has_answered_them():
     comment_delete(comment_id=answer.id, by=WRITER)
     comments_repair(REMOVALS)
     assert not Comment.objects.exists()
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_repair_refuses_the_comment_of_a_member():
+    answer = comment_create(article_id=POST, parent_id=None, content="Yes", writer_id=9)
+    with pytest.raises(ValidationError, match="not imported"):
+        comments_repair([CORRECTION | {"id": str(answer.id)}])
+    assert Comment.objects.get(id=answer.id).content == "Yes"

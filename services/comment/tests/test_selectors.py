@@ -58,3 +58,21 @@ def test_thread_get_returns_an_empty_thread_without_creating_a_row() -> None:
     assert (selectors.thread_get(7).comment_count, Thread.objects.count()) == (0, 0)
     make()
     assert (selectors.thread_get(7).comment_count, selectors.thread_get(7).comment_version) == (1, 1)
+
+
+def test_search_for_readable_comments_is_bounded_and_its_cursor_leads_on(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(selectors, "PAGE_SIZE_MAX", 1)
+    monkeypatch.setattr(selectors, "BATCHES_MAX", 2)
+    readable = make(article_id=7)
+    closed = [make(article_id=8) for _ in range(2)]
+
+    def page(before_id: int | None) -> tuple[list[Comment], int | None]:
+        return selectors.readable_comments_by(writer_id=1, before_id=before_id, size=1, readable=lambda article_ids: {7})
+
+    assert page(None) == ([], closed[0].id)
+    assert page(closed[0].id) == ([readable], None)
+
+
+def test_no_new_comments_are_counted_if_no_article_is_readable() -> None:
+    make()
+    assert selectors.counts_by_writer({}, limit=9) == []

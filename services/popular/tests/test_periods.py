@@ -152,3 +152,37 @@ def test_ranking_does_not_depend_on_order_duplicates_or_a_purge(client, store, l
         client.flushall()
         Feed(store).deliver(*log)
         assert listed() == {history.article_id: (len(likers - {AUTHOR}), len(commenters - {AUTHOR}), 1)}
+
+
+def test_repeated_events_bring_back_no_like_comment_or_author(feed, listed) -> None:
+    history = post()
+    outdated = [*history.events, history.like(user_id="7"), history.comment()]
+    feed.deliver(*outdated, history.like(user_id=AUTHOR), history.unlike(user_id="7"), history.uncomment(comment_id="1001"))
+    feed.deliver(changed(history.update(), writer_id="7"))
+    for event in outdated:
+        feed.deliver(event)
+        assert listed() == {"100": (1, 0, 0)}
+
+
+def test_republished_count_that_names_nobody_keeps_the_authors_like_out(feed, listed) -> None:
+    history = post()
+    like = history.like(user_id=AUTHOR)
+    counted = replace(like, type=article.LIKES_COUNTED, data={"article_id": "100", "like_count": 3, "like_version": 3})
+    feed.deliver(*history.events, counted)
+    assert listed() == {"100": (2, 0, 0)}
+
+
+def test_deleted_article_is_not_listed_even_if_a_damaged_index_has_it(feed, listed, client) -> None:
+    history = post()
+    feed.deliver(*history.events, history.like())
+    (index,) = client.keys("*:index:current:*")
+    scores = dict(client.zrange(index, 0, -1, withscores=True))
+    feed.deliver(history.delete())
+    client.zadd(index, scores)
+    assert listed() == {}
+
+
+def test_the_released_function_gives_the_list_of_a_day(feed, listed) -> None:
+    history = post()
+    feed.deliver(*history.events, history.like())
+    assert [item["article_id"] for item in selectors.popular_list(BEGIN.date())] == ["100"]

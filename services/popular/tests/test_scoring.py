@@ -11,6 +11,7 @@ from django.apps import apps
 from django.test import Client
 from event_histories import History
 from popular import consumers, projection, scoring, selectors
+from popular.weights import explain
 from reading_suite import Feed
 
 # Each has the formula, the like counts of the listed articles in order, and the weights.
@@ -58,3 +59,10 @@ def test_a_declared_count_is_consumed_ranked_and_explained(store, monkeypatch: p
     for query in ({"period": "24h"}, {"date": projection.day_of(created.time, projection.board_zone())}):
         (item,) = Client().get("/v1/popular", query).json()["items"]
         assert (item["score"], item["explanation"][-1]) == (10, {"name": "votes", "count": 2, "weight": 5, "points": 10})
+
+
+def test_formula_that_is_undefined_for_zero_is_still_explained(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(scoring, "score", lambda likes, comments, *others: likes / comments)
+    other_counts = [0] * (len(scoring.COUNTS) - 2)
+    terms = explain((6, 2, *other_counts), None)
+    assert [term["points"] for term in terms] == [0, 3, *other_counts]

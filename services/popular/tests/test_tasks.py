@@ -9,6 +9,7 @@ parts `content`, `likes` and `comments`; the last two map a day to [version, cou
 import json
 from datetime import date, datetime, timedelta
 from typing import Any
+from unittest.mock import Mock
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -21,6 +22,7 @@ from popular import consumers, projection, tasks
 from popular.projection import SHAPE
 from popular.upkeep.comparison import Rules
 from reading_suite import Feed, contents
+from redis import ConnectionError as RedisConnectionError
 from redis import Redis
 from servicekit.consuming import comparing
 
@@ -193,3 +195,40 @@ def test_a_view_during_the_comparison_does_not_lose_the_repaired_commenter(artic
     feed.deliver(late_comment)
     (stored,) = store.documents("article", ["100"])
     assert projection.current_counts(stored)[:3] == (1, 2, 1)
+
+
+@pytest.mark.parametrize("entry", ["comment:1001", "writer:9"])
+def test_comparison_repairs_an_unparsable_entry(articles: list[History], client: Redis, entry: str) -> None:
+    before = contents(client, LIVE)
+    client.hset(f"{LIVE}:entries:article:101", entry, "no json")
+    assert repaired() == 1
+    assert contents(client, LIVE) == before
+
+
+def test_comparison_does_not_repair_an_expired_article(articles: list[History], monkeypatch: pytest.MonkeyPatch) -> None:
+    articles[0].update()
+    monkeypatch.setattr(tasks, "today", lambda: DAY + timedelta(days=projection.DAYS_KEPT))
+    assert repaired() == 0
+
+
+def test_prune_goes_through_all_pages(articles: list[History], client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tasks, "PAGE_SIZE", 1)
+    monkeypatch.setattr(tasks, "today", lambda: DAY + timedelta(days=projection.DAYS_KEPT))
+    tasks.prune()
+    assert client.keys("*:article:*") == []
+
+
+def test_tasks_leave_an_older_format_to_its_rebuild(client: Redis, store) -> None:
+    expired = '{"likes":{"2020-03-01":[1,1]}}'
+    client.mset({"popular:1:document:100": expired, "popular:1:last-event-ms": "1"})
+    store.adopt()
+    tasks.prune()
+    tasks.compare()
+    assert client.get("popular:1:document:100") == expired
+    assert "is being rebuilt" in Client().get("/v1/comparison").json()["problem"]
+
+
+def test_prune_logs_a_valkey_outage(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
+    monkeypatch.setattr(Redis, "execute_command", Mock(side_effect=RedisConnectionError))
+    tasks.prune()
+    assert "not all old articles were removed: valkey: " in caplog.text

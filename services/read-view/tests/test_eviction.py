@@ -11,6 +11,7 @@ from dataclasses import replace
 from datetime import timedelta
 from io import StringIO
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from django.core.management import call_command
@@ -190,3 +191,42 @@ def test_consumer_and_rebuild_finish_a_log_that_is_larger_than_valkeys_memory(
     assert [item["id"] for item in get("articles", page_size=100, view="short")["items"]] == [
         history.article_id for history in made[::-1]
     ]
+
+
+def test_pinned_articles_do_not_keep_others_from_being_evicted(posts, client: Redis, store, monkeypatch) -> None:
+    monkeypatch.setattr(eviction, "BATCH", 1)  # One batch has only the pinned article.
+    evict(client)
+    assert ranked(store, "all") == ["115", "114", "113", "112", "103", "101"]
+
+
+def test_wrong_address_of_a_service_is_not_taken_for_a_deletion(posts, client: Redis, feed: Feed, store, monkeypatch) -> None:
+    evict(client)
+    feed.deliver(posts[0].comment(LATER))
+    with monkeypatch.context() as patch:
+        patch.setattr(eviction.Neighbours, "get", lambda *_, **query: None)  # This stands for a 404.
+        with pytest.raises(eviction.Unavailable, match="check the address"):
+            run_evictor()
+    run_evictor()
+    assert "100" in ranked(store, "all")
+
+
+def test_evictor_survives_errors_and_logs_each_series_once(monkeypatch, caplog) -> None:
+    outcomes = [KeyError("first"), KeyError("repeated"), 0, KeyError("later")]
+    evictor = eviction.make_evictor()
+    step = Mock(side_effect=outcomes)
+    monkeypatch.setattr(evictor, "step", step)
+    evictor.run(Mock(wait=lambda seconds: step.call_count == len(outcomes)))
+    assert caplog.messages == ["eviction is paused: 'first'", "eviction is paused: 'later'"]
+
+
+def test_article_that_is_restored_during_its_refresh_stays(posts, client: Redis, feed: Feed, owners, store) -> None:
+    def restore_meanwhile(path: str) -> None:
+        owners.after = lambda path: None
+        feed.deliver(posts[0].update())
+
+    evict(client)
+    get("articles/100")
+    feed.deliver(posts[0].hide())
+    owners.after = restore_meanwhile
+    run_evictor()
+    assert "100" in ranked(store, "all")

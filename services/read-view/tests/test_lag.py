@@ -96,3 +96,10 @@ def test_confirming_reveals_no_text_of_a_private_board(set_lag: SetLag, owners: 
     set_lag(6, 0)
     assert [item["id"] for item in get("articles")["items"]] == [EMPTIED]
     assert Client().get(f"/v1/articles/{KEPT}").status_code == 404
+
+
+def test_article_that_was_handed_over_loses_its_former_writers_name(set_lag: SetLag, owners: FakeOwners) -> None:
+    owners.histories[KEPT].update().data["writer_id"] = "6"
+    set_lag(6, 0)
+    article = get(f"articles/{KEPT}")
+    assert (article["writer_id"], article["writer_name"]) == ("6", None)

@@ -256,3 +256,29 @@ def test_a_finished_request_is_not_shared_though_it_is_still_listed(services, ow
     finished = services._flights["100",] = Future()
     finished.set_result([None])
     assert services.articles(["100"])[0]["content"]["version"] == 1
+
+
+def test_totals_are_cached_and_the_cache_is_bounded(services, owners: FakeOwners, monkeypatch) -> None:
+    monkeypatch.setattr(owners_module, "TOTALS_MAX", 1)
+    monkeypatch.setattr(owners_module, "TOTAL_SECONDS", 3600)
+    owners.know(history())
+    assert services.total(board_id="1") == 1
+    owners.know(history(101))
+    assert services.total(board_id="1") == 1
+    assert services.total(board_id="2") == 0
+    assert services.total(board_id="1") == 2
+
+
+def test_article_service_without_a_route_is_reported_as_outdated(services, monkeypatch) -> None:
+    monkeypatch.setattr(services._neighbours, "get", lambda url, **query: None)
+    with pytest.raises(Unavailable, match="has no /v1/articles/total; upgrade it"):
+        services.count()
+
+
+def test_likes_are_not_requested_after_a_timeout(store, owners: FakeOwners, monkeypatch) -> None:
+    monkeypatch.setattr(owners_module, "CIRCUIT_OPEN_SECONDS", 3600)
+    monkeypatch.setattr(owners_module, "LIKED_SECONDS", 0)
+    services = OwningServices(store)
+    assert services.wait_for_liked(Future()) is None
+    assert services.request_liked("100", "Bearer token").result(30) is None
+    assert owners.requests == []

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from django.test import Client
 from event_histories import History
+from fake_owners import FakeOwners
 from private_reading import Reading, reading
 from read_view.projection import SORTS
 from reading_suite import Feed
@@ -81,3 +82,14 @@ def test_valid_service_key_reads_everything_and_an_invalid_one_nothing(reading: 
     reading.set(site="members")
     assert Client().get("/v1/articles").status_code == 401
     assert listed(Client(headers=service_key.headers()))["total"] == 30
+
+
+def test_writers_list_and_total_come_from_the_article_service_with_the_readers_token(owners: FakeOwners) -> None:
+    """The projection's total would tell how many private posts the writer has."""
+    readable = History("90")
+    readable.create()
+    owners.know(readable)
+    page = client_of(7).get("/v1/writers/5/articles").json()
+    assert ([item["id"] for item in page["items"]], page["total"]) == (["90"], 1)
+    paths_with_token = {request.path for request in owners.requests if "Bearer " in (request.authorization or "")}
+    assert paths_with_token >= {"/v1/articles/slice", "/v1/articles/total"}

@@ -3,6 +3,8 @@
 `store` is read-view's data in Valkey, `client` a plain client of that Valkey, and `taken(store)` the number of records consumed.
 """
 
+from unittest.mock import Mock
+
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from django.test import Client
@@ -10,6 +12,8 @@ from event_histories import History
 from read_view.projection import SHAPE
 from reading_suite import consuming, taken
 from service_suite import client_of
+from servicekit.consuming import replaying
+from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.runner import make_consumer
 from waiting import wait_until
 
@@ -91,3 +95,12 @@ def test_only_staff_can_replay(client) -> None:
     body = {"topic": "article-topic", "partition": 0, "offset": 0}
     assert client_of(7).post("/v1/replays", body, "application/json").status_code == 403
     assert Client().post("/v1/replays", body, "application/json").status_code == 401
+
+
+@pytest.mark.parametrize(("error", "status"), [(replaying.NoRecord, 404), (DependencyDown, 503)])
+def test_missing_record_and_outage_get_different_statuses(
+    staff: Client, monkeypatch, error: type[Exception], status: int
+) -> None:
+    monkeypatch.setattr(replaying, "read_record", Mock(side_effect=error("the cause")))
+    response = staff.post("/v1/replays", {"topic": "article-topic", "partition": 0, "offset": 0}, "application/json")
+    assert response.status_code == status

@@ -11,6 +11,7 @@ import json
 import logging
 import random
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from django.test import Client
@@ -19,6 +20,7 @@ from fake_owners import FakeOwners
 from read_view import results, tasks
 from read_view.projection import SHAPE
 from reading_suite import Feed, contents
+from redis import ConnectionError as RedisConnectionError
 from redis import Redis
 from servicekit.consuming import comparing
 
@@ -300,3 +302,38 @@ def test_the_run_that_ends_a_round_of_a_large_board_reports_it_as_complete(histo
     monkeypatch.setattr(comparing, "PAGES_MAX", 1)
     reports = [report()["complete"] for _ in range(20)]
     assert not reports[0] and True in reports
+
+
+def test_comparison_waits_for_an_event_that_is_in_flight(histories: list[History], feed: Feed, monkeypatch) -> None:
+    in_flight = [histories[0].like()]
+
+    def sleep(seconds: float) -> None:
+        if seconds == comparing.POLL_SECONDS:
+            feed.deliver(in_flight.pop())
+
+    monkeypatch.setattr(comparing, "EVENT_TIMEOUT_SECONDS", 10.0)
+    monkeypatch.setattr(comparing, "time", Mock(sleep=sleep, monotonic=lambda: 0))
+    found = report()
+    assert found == expected_report(began=found["began"], compared=5)
+    assert in_flight == []
+
+
+def test_comparison_deletes_nothing_if_the_address_of_a_service_is_wrong(histories, client: Redis, monkeypatch) -> None:
+    before = contents(client, LIVE)
+    monkeypatch.setattr(comparing.Neighbours, "get", lambda *_, **query: None)  # This stands for a 404.
+    assert "/v1/articles/states; check the address" in report()["problem"]
+    assert contents(client, LIVE) == before
+
+
+def test_comparison_counts_all_repairs_and_logs_only_the_first(histories, client: Redis, monkeypatch, caplog) -> None:
+    monkeypatch.setattr(comparing, "NAMED_MAX", 1)
+    for article_id in ("100", "101"):
+        corrupt(client, article_id, "likes", count=99)
+    assert report()["repaired"] == 2
+    assert caplog.text.count("repaired: ") == 1
+
+
+def test_prune_logs_a_valkey_outage(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
+    monkeypatch.setattr(Redis, "execute_command", Mock(side_effect=RedisConnectionError))
+    tasks.prune()
+    assert "no texts were dropped: valkey: " in caplog.text
