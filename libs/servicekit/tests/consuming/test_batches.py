@@ -12,12 +12,12 @@ from unittest.mock import Mock
 
 import pytest
 from board_events import article, comment
-from confluent_kafka import KafkaError, Message
+from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 from event_histories import History, posts
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from redis.connection import Connection
-from servicekit.consuming import runner
+from servicekit.consuming import batches, runner
 from servicekit.consuming.applying import RecordProcessor
 from servicekit.consuming.assignment import Assignment
 from servicekit.consuming.commits import OffsetCommits
@@ -95,8 +95,8 @@ class Member:
         self.progress = ReadingProgress(projection, positions, commits)
         self.dead_letters = []
         failed = FailedRecords(projection, positions, commits, Retries(RetryPolicy(delays=())), self)
-        assignment = Assignment(projection, positions, commits, self.progress, failed, continuity=None)
-        self._processor = RecordProcessor("group", projection, assignment, self.progress, failed, redundant=None)
+        self.assignment = Assignment(projection, positions, commits, self.progress, failed, continuity=None)
+        self._processor = RecordProcessor("group", projection, self.assignment, self.progress, failed, redundant=None)
 
     def send(self, message, reason):
         self.dead_letters.append((message.partition(), message.offset()))
@@ -294,3 +294,51 @@ def test_rebalance_during_a_batch_repeats_nothing(kafka, topic, name, valkey_ser
             wait_until(lambda: sum(map(bool, kafka.members(name).values())) == 2, "both members to have partitions")
             wait_until(lambda: diary.taken(topic) == len(events + more), "all records")
     assert diary.has_all(events + more)
+
+
+def test_event_that_needs_entries_without_end_becomes_a_dead_letter(valkey_server, name, caplog) -> None:
+    endless = replace(JOURNAL, entry_keys=lambda document, event: [uuid.uuid4().hex])
+    member = Member(endless.into(journal(valkey_server, name).store))
+    history = History("3")
+    member.process(as_messages(records([history.comment(), history.comment()])))
+    assert member.dead_letters == [(0, 1)]  # The first event has found no document, and so has loaded no entries.
+    assert "`entry_keys` still names new entries" in caplog.text
+
+
+def test_score_that_is_no_number_costs_only_its_own_event(valkey_server, name, diary) -> None:
+    history = History("3")
+    first, faulty, last = history.comment(), history.lock(), history.comment()
+    member = Member(journal(valkey_server, name))
+    member.process(as_messages(records([first, faulty, last])))
+    assert member.dead_letters == [(0, 1)]
+    assert diary.has_all([first, last])
+
+
+def test_records_of_a_revoked_partition_are_left_to_its_next_owner(valkey_server, name, diary) -> None:
+    revoked, kept = History("3").comment(), History("4").comment()
+    member = Member(journal(valkey_server, name))
+    member.assignment.on_lost(None, [TopicPartition("events", 0)])
+    member.process(as_messages(records([revoked, kept])))
+    assert (diary.events("3"), diary.events("4"), diary.taken("events")) == ([], [kept.id], 1)
+
+
+def test_error_of_the_client_ends_a_poll_after_the_records_before_it(valkey_server, name, diary) -> None:
+    events = posts()
+    log = as_messages(records(events))
+    log.insert(2, Message(topic="events", partition=0, error=KafkaError(KafkaError.TOPIC_AUTHORIZATION_FAILED)))
+    with pytest.raises(KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
+        Member(journal(valkey_server, name)).process(log)
+    assert diary.has_all(events[:2])
+    assert diary.taken("events") == 2
+
+
+def test_end_notice_before_a_jump_of_the_offsets_keeps_its_place() -> None:
+    end = Message(topic="events", partition=0, offset=3, error=KafkaError(KafkaError._PARTITION_EOF))
+    after_jump = Message(topic="events", partition=0, offset=5, value=b"{}")
+    handled = batches._apply_in_batches([end, after_jump], lambda pending: batches.Batch())
+    assert [message.offset() for message in handled] == [3, 5]
+
+
+def test_batch_refuses_an_event_that_was_not_read_from_kafka(valkey_server, name) -> None:
+    with pytest.raises(ValueError, match="needs a topic, a partition and an offset"):
+        journal(valkey_server, name).apply_all([], posts())

@@ -7,12 +7,15 @@ event once. `consumer.problem()` is what makes its health check fail, or None. `
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
-from confluent_kafka import TopicPartition
+from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import NewTopic
 from django.core.management import call_command
 from django.db import connection
+from servicekit.consuming import continuity
+from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import Envelope
 from servicekit.inbox.handling import Inbox
@@ -121,3 +124,23 @@ def test_position_stored_by_an_earlier_release_is_kept_if_the_log_contains_it(
     with running(shop.consumer()):
         shop.wait_for(*range(first, 5))
     assert ConsumedPosition.objects.get().topic_id
+
+
+@pytest.mark.quick
+def test_neither_an_outage_nor_a_deleted_topic_moves_a_position(monkeypatch: pytest.MonkeyPatch) -> None:
+    unreachable = Mock(side_effect=KafkaException(KafkaError(KafkaError._TRANSPORT)))
+    topics = Mock(describe=unreachable, offsets=unreachable)
+    monkeypatch.setattr(continuity, "Topics", lambda *_: topics)
+    client = Mock(get_watermark_offsets=unreachable)
+    store = Mock()
+    checks = continuity.Continuity("", "group", store)
+    with pytest.raises(DependencyDown, match="no broker describes orders"):
+        checks.check_ids(client, [("orders", 0)], is_idle=False)
+    with pytest.raises(DependencyDown, match="no broker tells the offsets of orders-0"):
+        checks.check_range(client, ("orders", 0), 5)
+    with pytest.raises(DependencyDown, match="no broker tells the offsets of orders-0"):
+        continuity.offsets_of(client, ("orders", 0))
+    topics.describe = lambda names: {}
+    with pytest.raises(continuity.TopicChanged, match="orders does not exist any more"):
+        checks.check_ids(client, [("orders", 0)], is_idle=False)
+    assert store.mock_calls == []

@@ -5,11 +5,13 @@ makes sample events. The services' settings have KAFKA_PREFERS_CONSUMER_PROTOCOL
 calls "consumer".
 """
 
+import threading
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
-from confluent_kafka import ConsumerGroupType
+from confluent_kafka import ConsumerGroupType, KafkaError, KafkaException
 from event_histories import posts
 from servicekit.consuming import group_protocol
 from servicekit.consuming.runner import GroupConsumer
@@ -95,3 +97,21 @@ def test_missing_topic_is_logged_and_consumed_once_it_exists(
         wait_until(lambda: f"Subscribed topic not available: {name}" in caplog.text, "the missing topic to be logged")
         kafka.create(name)
         assert_consumes_with(kafka, name, diary, CONSUMER)
+
+
+@pytest.mark.quick
+def test_login_that_only_librdkafka_supports_selects_the_classic_protocol(monkeypatch) -> None:
+    monkeypatch.setattr(group_protocol, "offers_consumer_groups", lambda *_: True)
+    plain = {"bootstrap.servers": ""}
+    kerberos = plain | {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "GSSAPI"}
+    protocol = group_protocol.GroupProtocol("group")
+    assert [protocol.choose(given)["group.protocol"] for given in (plain, kerberos)] == ["consumer", "classic"]
+
+
+@pytest.mark.quick
+def test_topic_is_not_reported_missing_while_no_broker_responds() -> None:
+    protocol = group_protocol.GroupProtocol("group")
+    protocol.choose({"group.protocol": "consumer"})
+    list_topics = Mock(side_effect=KafkaException(KafkaError(KafkaError._TRANSPORT)))
+    protocol.check_topics(Mock(list_topics=list_topics), ["orders"], threading.Event())
+    list_topics.assert_called_once()

@@ -4,10 +4,14 @@ A consumer's `problem()` makes its health check fail and its `warning()` does no
 """
 
 import itertools
+import threading
 import uuid
 from datetime import UTC, datetime
+from unittest.mock import Mock
 
 import pytest
+from confluent_kafka import KafkaError, KafkaException
+from servicekit.consuming import missing_topics
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import Envelope
 from tinykraft.testing import BrokerThread
@@ -64,3 +68,15 @@ def test_missing_topic_is_auto_created_only_if_the_consumer_allows_it(creates, k
         with running(consumer):
             wait_until(lambda: consumer.problem() is None and (consumer.warning() is None) == creates, "readiness")
             assert ("payments" in kafka.admin.list_topics(timeout=30).topics) == creates
+
+
+@pytest.mark.quick
+def test_missing_topic_is_still_awaited_after_an_outage(monkeypatch):
+    monkeypatch.setattr(missing_topics, "CREATE_SECONDS", 0)
+    monkeypatch.setattr(missing_topics, "INTERVAL_SECONDS", 0)
+    cluster = Mock(describe=Mock(return_value={}))
+    topics = missing_topics.MissingTopics(cluster, ["orders"])
+    topics.find(Mock(), threading.Event())
+    cluster.describe.side_effect = [KafkaException(KafkaError(KafkaError._TRANSPORT)), {"orders": Mock()}]
+    assert (topics.have_appeared(), topics.existing()) == (False, [])
+    assert (topics.have_appeared(), topics.existing()) == (True, ["orders"])

@@ -10,13 +10,15 @@ counter, so the first here is "2.1". `rebuild` takes a function that makes a pro
 
 import threading
 from datetime import UTC, datetime
+from unittest.mock import Mock
 
 import pytest
-from confluent_kafka import Producer, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, Message, Producer, TopicPartition
 from event_histories import History, posts
 from safe_cuts import safe_cuts
 from servicekit.consuming import marks, topic_watch
-from servicekit.consuming.positions import DependencyDown, Step, StoreFull
+from servicekit.consuming import rebuild as rebuild_module
+from servicekit.consuming.positions import DependencyDown, NewerShape, Step, StoreFull
 from servicekit.consuming.projecting import DocumentProjection
 from servicekit.consuming.rebuild import RebuildFailed, Renewal, rebuild
 from servicekit.consuming.runner import GroupConsumer
@@ -312,4 +314,56 @@ def test_a_clean_up_that_has_lost_its_lock_keeps_the_next_rebuilds_generation(na
         for clean_up in (store.clear_others, store.next_generation, building.clear):
             with pytest.raises(DependencyDown, match="lock"):
                 clean_up(lock)
+    assert building.documents("article", ["7"]) == [{"events": ["new"]}]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("messages", "cause"),
+    [([], "nothing came for"), ([Message(error=KafkaError(KafkaError.OFFSET_OUT_OF_RANGE))], "OFFSET_OUT_OF_RANGE")],
+    ids=["silence", "error"],
+)
+def test_rebuild_that_cannot_read_the_log_keeps_the_live_projection(
+    kafka, topic, diary, store, monkeypatch, messages, cause
+) -> None:
+    def read(consumer, seconds):
+        monkeypatch.setattr(rebuild_module, "TIMEOUT_SECONDS", -1)
+        return messages
+
+    store.merge("article", "7", lambda _: Change({"events": ["live"]}))
+    kafka.send(topic, *posts())
+    monkeypatch.setattr(rebuild_module, "read", read)
+    with pytest.raises((RebuildFailed, KafkaException), match=cause):
+        rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
+    assert diary.events("7") == ["live"]
+
+
+def test_renewal_retries_with_growing_pauses_until_a_newer_release_takes_over(monkeypatch, caplog) -> None:
+    errors = [RebuildFailed("a gap"), DependencyDown("no Valkey"), KafkaException("no broker"), NewerShape()]
+    monkeypatch.setattr(rebuild_module, "rebuild", Mock(side_effect=errors))
+    monkeypatch.setattr(rebuild_module, "RETRY_SECONDS", (1, 2))
+    renewal = Renewal("", DocumentProjection(2, {}, Change), Mock(is_current=lambda: False))
+    stop = Mock(is_set=lambda: False)
+    renewal.run(stop)
+    assert [call.args for call in stop.wait.call_args_list] == [(1,), (2,), (2,), ()]
+    assert "still has an older shape: a gap" in caplog.text
+    assert renewal.problem() is None
+
+
+def test_renewal_that_is_stopped_logs_no_error(monkeypatch, caplog) -> None:
+    def stopped(servers, topics, store, make, stop):
+        stop.set()
+        raise RebuildFailed("it was asked to stop")
+
+    monkeypatch.setattr(rebuild_module, "rebuild", stopped)
+    Renewal("", DocumentProjection(2, {}, Change), Mock(is_current=lambda: False)).run(threading.Event())
+    assert "asked to stop" not in caplog.text
+
+
+def test_starting_worker_keeps_the_generation_of_a_running_rebuild(store) -> None:
+    store.adopt()
+    with store.rebuild_lock(60):
+        building = store.next_generation()
+        building.merge("article", "7", lambda _: Change({"events": ["new"]}))
+        Renewal("", DocumentProjection(2, {}, Change), store).run(Mock(is_set=lambda: False))
     assert building.documents("article", ["7"]) == [{"events": ["new"]}]

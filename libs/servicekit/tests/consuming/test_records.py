@@ -9,6 +9,7 @@ import json
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from cloudevents.core.bindings import kafka as binding
@@ -67,3 +68,14 @@ def test_non_json_data_is_an_error_only_for_a_handled_type() -> None:
 def test_event_type_with_a_schema_needs_its_subject_as_the_key() -> None:
     with pytest.raises(BadEvent, match="the record's key is b'7'"):
         open_record(record(encode(History("100").create()), {}, b"7"), KINDS)
+
+
+def test_version_header_that_is_no_number_makes_a_bad_event() -> None:
+    with pytest.raises(BadEvent, match="dataversion"):
+        open_record(record(None, BINARY | {"ce_dataversion": b"two"}), TYPES)
+
+
+def test_event_is_read_although_the_client_cannot_decode_the_name_of_a_header() -> None:
+    message = Mock(wraps=record(json.dumps(PLACED).encode(), {}))
+    message.headers.side_effect = b"\xff".decode
+    assert open_record(message, TYPES).type == "order.placed"

@@ -7,9 +7,13 @@ may skip the copy. After the log is truncated, the copy may be the only record o
 `posts` builds sample events.
 """
 
+from unittest.mock import Mock
+
 import pytest
-from confluent_kafka import Producer, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, Message, Producer, TopicPartition
 from event_histories import posts
+from servicekit.consuming import redundant
+from servicekit.consuming.positions import Step
 from servicekit.consuming.redundant import HEADER
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import encode
@@ -36,3 +40,17 @@ def test_redundant_records_are_skipped_only_if_enabled_and_the_log_is_not_trunca
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"fetch.wait.max.ms": 10})):
         wait_until(lambda: kafka.committed(name).get((topic, 0)) == 5, "the end of the partition")
     assert applied == [events[offset].id for offset in expected]
+
+
+def test_nothing_is_skipped_across_a_gap_or_while_the_log_start_is_unknown(monkeypatch) -> None:
+    start = Mock(return_value=0)
+    monkeypatch.setattr(redundant, "Topics", lambda *_: Mock(start=start))
+
+    def step_over(*offsets: int) -> Step | None:
+        messages = [Message(offset=offset, headers=[(HEADER, b"0")]) for offset in offsets]
+        return redundant.RedundantRecords("", "group").step_over(("orders", 0), 5, messages)
+
+    assert step_over(5, 6) == Step("orders", 0, 5, 7)
+    assert step_over(5, 7) is None
+    start.side_effect = KafkaException(KafkaError(KafkaError._TRANSPORT))
+    assert step_over(5, 6) is None

@@ -6,12 +6,16 @@ partition, offset)` reads the original record and applies it once more.
 `consumer` fills `diary` from `topic`.
 """
 
+from unittest.mock import MagicMock, Mock
+
 import pytest
+from confluent_kafka import KafkaError, Message
 from event_histories import History
+from servicekit.consuming import replaying
 from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.replaying import NoRecord, StillFails, replay
-from servicekit.envelope import Envelope
+from servicekit.envelope import Envelope, encode
 from waiting import wait_until
 
 
@@ -80,3 +84,18 @@ def test_replay_without_a_broker_raises_dependency_down(topic, diary, monkeypatc
     monkeypatch.setattr("servicekit.consuming.replaying.TIMEOUT_SECONDS", 0.1)
     with pytest.raises(DependencyDown, match="cannot be read"):
         replay("127.0.0.1:1", diary, topic, 0, 0)
+
+
+def test_outage_of_the_store_is_not_blamed_on_the_record(kafka, topic, diary) -> None:
+    kafka.send_raw(topic, encode(History("100").create()), partition=1)
+    diary.before = Mock(side_effect=DependencyDown("no Valkey"))
+    with pytest.raises(DependencyDown, match="no Valkey"):
+        replay(kafka.bootstrap_servers, diary, topic, 1, 0)
+
+
+@pytest.mark.parametrize("fetched", [None, Message(error=KafkaError(KafkaError._TRANSPORT))], ids=["silence", "error"])
+def test_failed_fetch_is_not_taken_for_a_missing_record(diary, monkeypatch: pytest.MonkeyPatch, fetched) -> None:
+    monkeypatch.setattr(replaying, "reader", lambda *_, **options: MagicMock(poll=lambda seconds: fetched))
+    monkeypatch.setattr(replaying, "close_consumer", Mock())
+    with pytest.raises(DependencyDown, match="orders-0 cannot be read"):
+        replay("", diary, "orders", 0, 0)

@@ -93,3 +93,11 @@ def test_an_idle_member_and_one_without_partitions_are_ready(kafka, name, diary,
         wait_until(lambda: sorted(map(len, kafka.members(name).values())) == [0, 1], "a member without partitions")
         clock.now = 1000
         wait_until(lambda: [member.problem() for member in both] == [None, None], "both to be ready")
+
+
+def test_stall_names_the_partition_that_is_stuck_and_not_one_that_is_busy():
+    watch = StallWatch(20, clock := Clock())
+    watch.trying(SECOND, 7)
+    clock.now = 21
+    watch.trying(FIRST, 3)
+    assert "in orders-1 at offset 7" in watch.problem()

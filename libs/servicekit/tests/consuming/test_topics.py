@@ -71,3 +71,14 @@ def test_the_first_scrape_after_a_restart_of_all_brokers_has_the_lag(settings, m
         assert is_known(scraped)
         # Reading the lag has not auto-created the missing topic.
         assert "absent" not in {topic.name for topic in cluster.metadata().topics}
+
+
+@pytest.mark.full
+def test_group_has_a_lag_only_once_it_has_committed(kafka, topic, name, settings, monkeypatch) -> None:
+    monkeypatch.setattr("servicekit.consuming.metrics.TIMEOUT_SECONDS", 60)
+    settings.KAFKA_BOOTSTRAP_SERVERS = kafka.bootstrap_servers
+    kafka.send_raw(topic, b"unread", partition=0)
+    lag = ConsumerLag([(name, [topic])])
+    assert list(lag()) == []
+    kafka.commit(name, {(topic, 0): 0})
+    assert [sample.value for sample in lag()] == [1]

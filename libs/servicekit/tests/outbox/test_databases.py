@@ -275,3 +275,34 @@ def test_a_named_database_without_the_tables_is_a_warning(copy: Copy, settings: 
     with connections["other"].cursor() as cursor:
         cursor.execute("ALTER TABLE absent RENAME TO outbox_event")
     assert (relay._run_once(threading.Event()), relay.warning()) == (0, None)
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_service_that_republishes_may_not_have_a_second_outbox(copy: Copy, settings: Any) -> None:
+    copy("other")
+    settings.REPUBLISH = "shop.publisher"
+    settings.OUTBOX_DATABASES = ["default", "other"]
+    with pytest.raises(ImproperlyConfigured, match="with the default database alone"):
+        databases.aliases()
+
+
+def test_routers_that_always_need_a_tenant_need_the_setting(settings: Any) -> None:
+    settings.DATABASE_ROUTERS = [Mock(db_for_write=Mock(side_effect=LookupError("no tenant")))]
+    with pytest.raises(CommandError, match="name its databases in OUTBOX_DATABASES"):
+        outbox()
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_database_to_which_the_outbox_may_not_be_migrated_gets_no_relay(copy: Copy, settings: Any) -> None:
+    class StrictRouter(AppRouter):
+        def allow_migrate(self, alias: str, app_label: str, **hints: Any) -> bool:
+            return alias == "default"
+
+    copy("other")
+    settings.DATABASE_ROUTERS = [StrictRouter()]
+    assert relays.make_other_relays() is None
+
+
+def test_outbox_command_names_the_databases_after_a_typo() -> None:
+    with pytest.raises(CommandError, match="typo is not a database with an outbox; those are default"):
+        outbox("--database", "typo")

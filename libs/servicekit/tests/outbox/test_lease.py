@@ -6,9 +6,12 @@ cached in `_renewed_ms`.
 """
 
 import uuid
+from unittest.mock import Mock
 
 import pytest
 from at_once import at_once
+from django.db import OperationalError, connection
+from django.db.models import QuerySet
 from servicekit.outbox import lease
 from servicekit.outbox.models import RelayLease
 
@@ -125,3 +128,21 @@ def test_a_dead_holders_lease_does_not_outlast_a_clock_that_is_set_back(clock: C
     clock.ms -= back_ms
     assert lease.is_held() != is_free
     assert lease.hold(uuid.uuid4()) == is_free
+
+
+def test_relay_that_loses_the_race_for_the_first_lease_does_not_hold_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    winner = uuid.uuid4()
+    assert lease.hold(winner)
+    monkeypatch.setattr(QuerySet, "exists", lambda rows: False)  # The loser has looked before the winner's commit.
+    assert not lease.hold(uuid.uuid4())
+    assert RelayLease.objects.get().holder == winner
+
+
+def test_lease_that_cannot_be_released_expires(clock: Clock) -> None:
+    first, second = uuid.uuid4(), uuid.uuid4()
+    assert lease.hold(first)
+    with connection.execute_wrapper(Mock(side_effect=OperationalError("the database is down"))):
+        lease.release(first)
+    assert not lease.hold(second)
+    clock.ms += lease.LEASE_MS + 1
+    assert lease.hold(second)

@@ -19,12 +19,12 @@ from typing import Any
 from weakref import WeakSet
 
 import pytest
-from celery import Celery, _state, signals
+from celery import Celery, _state, signals, signature
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 from fake_broker import FakeBroker
 from kombu.utils import json as kombu_json
-from servicekit.outbox import celery_apps, relay_rows, task_sender
+from servicekit.outbox import celery_apps, relay_rows, task_messages, task_sender
 from servicekit.outbox import relay as module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
@@ -219,3 +219,33 @@ def test_a_task_continues_the_trace_and_keeps_its_own_headers(shop: Any, monkeyp
     send_all()
     headers = [message.headers for message in received(shop, "mails")]
     assert [(found["traceparent"], found.get("tenant")) for found in headers] == [(parent, None), (parent, "north")]
+
+
+def test_a_task_keeps_its_chosen_id_and_expires_from_the_time_of_enqueue(shop: Any) -> None:
+    task_id = uuid.uuid4()
+    before = datetime.now(UTC)
+    with transaction.atomic():
+        assert enqueue(shop.mail.s(1).set(task_id=str(task_id), expires=3600)) == task_id
+    after = datetime.now(UTC)
+    send_all()
+    (message,) = received(shop, "mails")
+    assert message.headers["id"] == str(task_id)
+    assert before <= datetime.fromisoformat(message.headers["expires"]) - timedelta(hours=1) <= after
+
+
+def test_a_signature_without_an_app_is_sent_by_the_projects_app(shop: Any) -> None:
+    with transaction.atomic():
+        enqueue(signature("own_shop.tasks.mail", [7]))
+    send_all()
+    assert [message.decode()[0] for message in received(shop, "mails")] == [[7]]
+
+
+def test_an_app_that_the_relay_cannot_import_is_rejected_by_enqueue() -> None:
+    local_app = Celery("local", broker="memory://", fixups=[], set_as_current=False)
+    with transaction.atomic(), pytest.raises(ImproperlyConfigured, match="keep it in a variable of a module"):
+        enqueue(local_app.signature("mail"))
+
+
+def test_a_service_sends_the_tasks_of_its_own_app_there_and_others_to_its_queue(shop: Any) -> None:
+    assert not task_messages.make(shop.weigh, [[]], {}, is_service=True).is_for_service
+    assert task_messages.make(signature("compare"), [], {}, is_service=True).is_for_service

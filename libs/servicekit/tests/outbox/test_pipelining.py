@@ -10,10 +10,12 @@ import uuid
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from typing import Any
+from unittest.mock import DEFAULT, Mock
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from fake_broker import FakeBroker
 from peers.apache_kafka import ApacheKafka
 from peers.java import PeerMissing
 from servicekit.outbox import _pipelining, refusals
@@ -192,3 +194,28 @@ def test_the_order_survives_a_killed_leader(cluster: Any, topic: Topic, relay: R
     cluster.start(topic.leader)
     drain(relay)
     assert topic.first_occurrences() == list(range(ROWS))
+
+
+def hot_rows() -> list[OutboxEvent]:
+    return [OutboxEvent(id=number, topic="t", key="hot", value=b"%d" % number) for number in range(_pipelining.HOT_KEY_ROWS)]
+
+
+@pytest.mark.quick
+def test_a_batch_with_a_refused_row_is_not_pipelined(relay: Relay) -> None:
+    rows = hot_rows()
+    assert relay._pipelining.suits(rows)
+    rows[0].refusal = "MSG_SIZE_TOO_LARGE"
+    assert not relay._pipelining.suits(rows)
+
+
+@pytest.mark.quick
+def test_no_row_overtakes_one_that_did_not_fit_into_the_producers_queue(relay: Relay) -> None:
+    broker = FakeBroker()
+    producer = broker.make_producer()
+    producer.produce = Mock(wraps=producer.produce, side_effect=[DEFAULT, DEFAULT, BufferError("full"), DEFAULT, DEFAULT])
+    pipelining = _pipelining.Pipelining(lambda: producer, relay._positions)
+    outcome = pipelining.send(hot_rows(), relay._wait_for)
+    assert broker.values("hot") == ["0", "1"]
+    assert (outcome.acknowledged, outcome.refused, outcome.errors) == ([0, 1], {}, [])
+    assert producer.purged
+    assert not pipelining.suits(hot_rows())

@@ -270,3 +270,13 @@ def test_a_clock_that_is_set_back_does_not_postpone_a_retry(monkeypatch: pytest.
     earlier = timezone.now() - timedelta(hours=1)
     monkeypatch.setattr(timezone, "now", lambda: earlier)
     assert refusals.sendable(limit=10) == [row]
+
+
+@on_sqlite
+def test_outbox_command_lists_the_oldest_rows_and_counts_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("servicekit.outbox.management.commands.outbox.LISTED_MAX", 1)
+    ids = [write(value) for value in ("a1", "b1", "c1")]
+    drain(Relay(refusing(KafkaError.INVALID_RECORD, b"a1", b"b1", b"c1").make_producer))
+    oldest, others = outbox().splitlines()
+    assert oldest.startswith(f"{ids[0]}: topic orders, key a")
+    assert others == "and 2 more"

@@ -5,10 +5,13 @@ handles one batch and returns its size, and `problem()` says why the relay is no
 and events to a `FakeBroker`, whose `log` and `values(key)` show what it has received.
 """
 
+import threading
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
-from django.db import transaction
+from django.core.exceptions import ImproperlyConfigured
+from django.db import DatabaseError, transaction
 from django.db.transaction import TransactionManagementError
 from fake_broker import FakeBroker
 from kombu.exceptions import OperationalError
@@ -16,6 +19,7 @@ from servicekit.outbox import tasks
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now
 from servicekit.outbox.relay import Relay
+from servicekit.outbox.relay_tasks import RelayTasks
 from servicekit.tasks import jobs
 
 pytestmark = pytest.mark.usefixtures("database")
@@ -101,3 +105,46 @@ def test_tasks_are_sent_while_an_event_waits_for_its_broker(sent: list[tuple[Any
     OutboxEvent.objects.create(topic="article-topic", key="a", value=b"event")
     assert Relay(lambda: producer).drain_once() == 1
     assert [name for name, *_ in sent] == ["first", "second"]
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_enqueue_needs_a_name_and_celery(monkeypatch: pytest.MonkeyPatch) -> None:
+    with transaction.atomic():
+        with pytest.raises(ValueError, match="the name of a task is needed"):
+            tasks.enqueue("")
+        monkeypatch.setattr(tasks, "find_spec", lambda name: None)
+        with pytest.raises(ImproperlyConfigured, match="needs Celery"):
+            tasks.enqueue("mail")
+    assert not OutboxEvent.objects.exists()
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+@pytest.mark.parametrize("error", [OperationalError, ValueError])
+def test_a_task_that_fails_again_in_the_same_way_is_logged_once(
+    error: type[Exception], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(jobs, "send", Mock(side_effect=error("the cause")))
+    with transaction.atomic():
+        tasks.enqueue("mail")
+    relay = Relay(FakeBroker().make_producer)
+    assert relay.drain_once(60) == 1
+    assert "the cause" in caplog.text
+    caplog.clear()
+    OutboxEvent.objects.update(retry_at=now())
+    assert relay.drain_once(60) == 1
+    assert "the cause" not in caplog.text
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_shutdown_without_the_database_warns_of_repeated_tasks(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    was_sent = threading.Event()
+    monkeypatch.setattr(jobs, "send", lambda *message: was_sent.set())
+    with transaction.atomic():
+        tasks.enqueue("mail")
+    sending = RelayTasks(Mock(mark=Mock(side_effect=DatabaseError("it is down"))))
+    sending.start([OutboxEvent.objects.get()])
+    assert was_sent.wait(60)
+    sending.finish(60)
+    assert "1 tasks were sent, and will be sent again: it is down" in caplog.text
