@@ -220,11 +220,13 @@ def test_prune_goes_through_all_pages(articles: list[History], client: Redis, mo
 
 def test_tasks_leave_an_older_format_to_its_rebuild(client: Redis, store) -> None:
     expired = '{"likes":{"2020-03-01":[1,1]}}'
-    client.mset({"popular:1:document:100": expired, "popular:1:last-event-ms": "1"})
+    older = f"{SHAPE - 1}.1"
+    key = f"popular:{older}:document:article:100"
+    client.mset({"popular:live": older, key: expired})
     store.adopt()
     tasks.prune()
     tasks.compare()
-    assert client.get("popular:1:document:100") == expired
+    assert client.get(key) == expired
     assert "is being rebuilt" in Client().get("/v1/comparison").json()["problem"]
 
 
