@@ -16,19 +16,6 @@ from board_cli.services import ROOT, SERVICES, Service
 from suites import RELEASED_NAMES, STYLE_RULES
 
 BIN = Path(sys.executable).parent
-PLAIN = (
-    "broker/src",
-    "libs/wire/src",
-    "libs/cluster/src",
-    "libs/celery/src",
-    "libs/lessons/src",
-    "libs/events/src/board_events",
-    "libs/events/src/events",
-    "simulation/src",
-    "playground/src",
-    "cli/src",
-    "examples",
-)
 # Django packages get one mypy run each, because each service has its own settings module.
 DJANGO = {
     "libs/servicekit/src libs/events/src/board_rules libs/events/tests/mistakes.py": "sample_service.settings",
@@ -96,7 +83,7 @@ STEPS = (
     *lint("."),
     tests("style rules", "tests/tidy", STYLE_RULES),
     tests("released names", "tests/promises", RELEASED_NAMES),
-    Step(f"types of {', '.join(PLAIN)} (mypy --strict)", ("mypy", *PLAIN)),
+    Step("types of the packages without Django (mypy --strict)", ("mypy",)),
     *(django_types(path, settings_module) for path, settings_module in DJANGO.items()),
     *(deployment(service) for service in SERVICES.values()),
 )

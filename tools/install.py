@@ -12,12 +12,14 @@ import shutil
 import subprocess
 import sys
 import sysconfig
+import tomllib
 from pathlib import Path
 
 CONSTRAINTS = Path(__file__).resolve().parents[1] / "constraints.txt"
+PYPROJECT = CONSTRAINTS.with_name("pyproject.toml")
 PYTHON = (sys.executable, "-P")
 PIP = (*PYTHON, "-m", "pip")
-PIP_INSTALL = ("install", "--disable-pip-version-check", "--progress-bar=off", "--no-input", "--no-compile", "-c", CONSTRAINTS)
+PIP_INSTALL = ("install", "--disable-pip-version-check", "--progress-bar=off", "--no-input", "--no-compile")
 # The sections of pip's settings that apply to `pip install`. A later one overrides an earlier one.
 SECTIONS = ("global", "install", ":env:")
 # uv gets pip's settings as variables, because an address may contain a password, and every user can read a command line.
@@ -79,7 +81,8 @@ def ensure_pip() -> None:
 
 def ensure_uv() -> None:
     """Install pip and the pinned uv if they are missing. Raises NeedsPip."""
-    if f"uv=={installed_version('uv')}" in CONSTRAINTS.read_text("utf-8").split():
+    pin = next(word for word in CONSTRAINTS.read_text("utf-8").split() if word.startswith("uv=="))
+    if pin == f"uv=={installed_version('uv')}":
         return
     wheel = bundled_pip()
     if wheel and not installed_version("pip"):
@@ -88,7 +91,8 @@ def ensure_uv() -> None:
     else:
         ensure_pip()
         command = (*PIP, *PIP_INSTALL)
-    if not succeeds(*command, "--only-binary=uv", "uv"):
+    # The other pins do not apply here, because that of pip would refuse the wheel that comes with Python.
+    if not succeeds(*command, "--only-binary=uv", pin):
         raise NeedsPip("uv cannot be installed")
 
 
@@ -146,14 +150,34 @@ def install_with_uv(arguments: list[str]) -> None:
         raise NeedsPip("uv has failed")
 
 
+def requirements_of(group: str) -> list[str]:
+    """Return the requirements of a dependency group in pyproject.toml, with those of the groups that it includes (PEP 735)."""
+    groups = tomllib.loads(PYPROJECT.read_text("utf-8"))["dependency-groups"]
+    if group not in groups:
+        sys.exit(f"{PYPROJECT} has no dependency group {group}; it has {', '.join(groups)}")
+    requirements = []
+    for entry in groups[group]:
+        requirements += [entry] if isinstance(entry, str) else requirements_of(entry["include-group"])
+    return requirements
+
+
+def expand_groups(arguments: list[str]) -> list[str]:
+    """Replace each `--group=NAME` by its requirements, because pip knows that option only from version 25.1 on."""
+    expanded = []
+    for argument in arguments:
+        expanded += requirements_of(argument.removeprefix("--group=")) if argument.startswith("--group=") else [argument]
+    return expanded
+
+
 def main(arguments: list[str]) -> int:
+    arguments = expand_groups(arguments)
     forget_unfinished_packages()
     try:
         install_with_uv(arguments)
     except NeedsPip as reason:
         print(f"Using pip, which is slower, because {reason}", flush=True)
         ensure_pip()
-        return 0 if succeeds(*PIP, *PIP_INSTALL, *arguments) else 1
+        return 0 if succeeds(*PIP, *PIP_INSTALL, "-c", CONSTRAINTS, *arguments) else 1
     return 0
 
 

@@ -307,7 +307,7 @@ def main() -> int:
     again.add_argument("tests", nargs=argparse.REMAINDER, help="the paths and options for pytest, all of one suite")
     options = parser.parse_args()
     if missing := [name for name in ("coverage", "mutmut") if find_spec(name) is None]:
-        sys.exit(f"Install what is missing first: {sys.executable} -m pip install -c {ROOT}/constraints.txt {' '.join(missing)}")
+        sys.exit(f"Install {' and '.join(missing)} first: {sys.executable} {ROOT}/tools/install.py --group=mutants")
     seed = options.seed if options.command == "draw" else options.ids.partition("-")[0]
     directory = (options.directory or ROOT / "dist" / "mutants" / str(seed)).resolve()
     if options.command == "draw":

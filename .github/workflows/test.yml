@@ -50,9 +50,8 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
-      - run: >-
-          python -m pip install -c constraints.txt -e "./broker[oauth,tls]" aiokafka confluent-kafka hypothesis kafka-python kio lz4
-          prometheus-client psutil pytest pytest-timeout python-snappy requests zstandard
+      - run: python -m pip install -c constraints.txt pip
+      - run: python -m pip install -c constraints.txt -e "./broker[oauth,tls]" --group windows
       - run: Add-Content $env:GITHUB_ENV "PYTHONPATH=$((Resolve-Path */src, libs/*/src) -join ';')"
       # That file tests the event loop and the limit on open files of Unix.
       - run: python -m pytest broker/tests --tier=quick --ignore=broker/tests/node/test_runtime.py

@@ -66,15 +66,20 @@ def test_pip_installs_the_same_pins_where_uv_cannot(
     steps = []
 
     def succeeds(*command: str | Path, **_: object) -> bool:
-        assert command[command.index("-c") + 1] in (install.CONSTRAINTS, install.CONSTRAINTS.as_uri())
-        steps.append("fetch uv" if command[-1] == "uv" else command[command.index("-m") + 1])
+        if "--only-binary=uv" in command:
+            assert command[-1] in install.CONSTRAINTS.read_text("utf-8").splitlines()
+            steps.append("fetch uv")
+        else:
+            assert command[command.index("-c") + 1] in (install.CONSTRAINTS, install.CONSTRAINTS.as_uri())
+            assert {"django", "leather", "mypy", "pytest"} <= set(command)  # The group includes two others.
+            steps.append(command[command.index("-m") + 1])
         return steps[-1] != failing
 
     monkeypatch.setattr(install, "succeeds", succeeds)
     monkeypatch.setattr(install, "installed_version", lambda name: "0.1")
     monkeypatch.setattr(install, "pip_settings", lambda: settings)
     monkeypatch.setattr(install, "forget_unfinished_packages", lambda: None)
-    assert install.main(["django"]) == (1 if failing == "pip" else 0)
+    assert install.main(["django", "--group=bench"]) == (1 if failing == "pip" else 0)
     assert steps == expected
     assert capsys.readouterr().out.partition("because ")[2].strip() == reason
 

@@ -80,9 +80,7 @@ class Checkout:
         for member in MEMBERS:
             (self.root / member).mkdir(parents=True)
             (self.root / member / "pyproject.toml").write_text(f"# {member}")
-        (self.root / "tests").mkdir()
-        (self.root / "tests" / "requirements.txt").write_text("mypy")
-        (self.root / "tests" / "quick-requirements.txt").write_text("pytest")
+        shutil.copy(ROOT / "pyproject.toml", self.root)
         (self.root / "constraints.txt").write_text("pytest==1")
         shutil.copy(ROOT / "board", self.root / "board")
         self.python = directory / "fake python"
@@ -126,7 +124,6 @@ def checkout(tmp_path: Path) -> Checkout:
 @pytest.mark.full
 def test_an_extra_is_installed_once_when_it_is_needed(checkout: Checkout, tmp_path: Path) -> None:
     """An extra is a set of optional dependencies: s3 for uploads in a bucket, and otel for tracing."""
-    shutil.copy(ROOT / "pyproject.toml", checkout.root)
     (tmp_path / "keys").mkdir()
     (tmp_path / "keys/uploads.json").write_text('{"bucket": "s3://bucket"}')
     assert "the extra" not in checkout.run("up", OTEL_TRACES_EXPORTER="otlp", OTEL_SDK_DISABLED="true")[2]
@@ -267,7 +264,7 @@ def test_installation_uses_the_pinning_installer_and_no_build_isolation(checkout
     assert "--no-build-isolation" in second
     assert installer in second
     assert all(f"{checkout.venv}/wheels/{Path(member).name}.whl" in second for member in MEMBERS)
-    assert "requirements" not in second
+    assert "--group" not in second
 
 
 @pytest.mark.full
@@ -358,13 +355,11 @@ def test_bytecode_of_the_libraries_is_compiled_for_the_full_tier_and_not_for_a_s
 
 
 def test_docs_requirements_are_installed_only_for_the_docs_command(checkout: Checkout) -> None:
-    (checkout.root / "docs").mkdir()
-    (checkout.root / "docs" / "requirements.txt").write_text("mkdocs")
     checkout.run("up")
     checkout.run("test")
-    assert "docs/requirements.txt" not in checkout.calls_path.read_text()
+    assert "--group=docs" not in checkout.calls_path.read_text()
     assert checkout.run("docs", "--build")[1] == f"runs -m board_cli docs --build data {checkout.root}/data\n"
-    assert checkout.calls_path.read_text().endswith(f"-r {checkout.root}/docs/requirements.txt\n")
+    assert checkout.calls_path.read_text().endswith("--group=docs\n")
     checkout.calls()
     for command in ("docs", "up", "test"):
         assert checkout.run(command)[0] == 0
@@ -379,7 +374,10 @@ def test_test_requirements_are_installed_only_for_test_and_check(checkout: Check
     assert checkout.run("check")[0] == 0
     assert checkout.run("test")[0] == 0
     assert checkout.calls() == ["pip"]
-    (checkout.root / "tests" / "quick-requirements.txt").write_text("pytest\nhypothesis")
+    manifest = checkout.root / "pyproject.toml"
+    manifest.write_text(manifest.read_text().replace("[tool.ruff]", "[tool.ruff]\nfix = true"))
+    checkout.run("test")
+    manifest.write_text(manifest.read_text().replace("quick = [", 'quick = ["numpy",'))
     checkout.run("status")
     assert checkout.calls() == []
     checkout.run("test")
@@ -392,9 +390,9 @@ def test_only_the_quick_tier_gets_the_short_list_of_requirements(checkout: Check
     checkout.run("test")
     checkout.run("test", "--quick", "-x")
     assert checkout.calls() == ["venv", "pip", "pip"]
-    assert checkout.calls_path.read_text().endswith("/tests/quick-requirements.txt\n")
+    assert checkout.calls_path.read_text().endswith("--group=quick\n")
     checkout.run(*words.split())
-    assert checkout.calls_path.read_text().endswith("/tests/requirements.txt\n")
+    assert checkout.calls_path.read_text().endswith("--group=test\n")
 
 
 @pytest.mark.full

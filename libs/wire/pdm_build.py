@@ -120,6 +120,13 @@ def bundle_directory(name: str) -> str:
     return f"{name.replace('-', '_')}_bundle"
 
 
+def editable_only_sources(project: Path) -> set[Path]:
+    """Return the directories `src` of the members in `[tool.bundle] for-editable`, which no wheel contains."""
+    manifest = tomllib.loads((project / "pyproject.toml").read_text("utf-8"))
+    members = manifest.get("tool", {}).get("bundle", {}).get("for-editable", [])
+    return {(project / member / "src").resolve() for member in members}
+
+
 def added_files(project: Path, name: str, target: str) -> dict[str, bytes]:
     """Return what the bundle adds to the "sdist", "wheel" or "editable" wheel of the distribution with this name."""
     bundle = collect(project)
@@ -130,8 +137,9 @@ def added_files(project: Path, name: str, target: str) -> dict[str, bytes]:
         scripts = {f"libs/wire/{script.name}": script.read_bytes() for script in (HOOK, COMPILE_SCRIPT)}
         return files | scripts | {SDIST_REQUIREMENTS.name: requirements}
     if target == "editable":
+        sources = bundle.sources | editable_only_sources(project)
         # Every supported Python reads a .pth file in the locale's encoding, which on Windows is not UTF-8.
-        files, paths = {}, "".join(f"{path}\n" for path in sorted(bundle.sources)).encode(locale.getencoding())
+        files, paths = {}, "".join(f"{path}\n" for path in sorted(sources)).encode(locale.getencoding())
     else:
         files, paths = {f"{directory}/{path}": content for path, content in bundle.files.items()}, f"{directory}\n".encode()
     return files | {f"{directory}.pth": paths} if bundle.files else {}

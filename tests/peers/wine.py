@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import tomllib
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -21,9 +22,8 @@ STARTUP = Path(__file__).with_name("wine_startup.py")
 VERSION = os.environ.get("BOARD_WINDOWS_PYTHON", "3.13")
 # pip evaluates markers for the system on which it runs, so the packages that only Windows needs are named too.
 WHEELS = (
-    *("crc32c", "cramjam", "cryptography", "PyJWT", "Django", "prometheus-client", "redis", "tzdata", "colorama"),
-    *("aiokafka", "confluent-kafka[avro]", "kafka-python", "kio", "lz4", "python-snappy", "zstandard"),
-    *("hypothesis", "psutil", "pytest", "pytest-timeout", "requests"),
+    *("crc32c", "cramjam", "cryptography", "PyJWT", "Django", "redis", "tzdata", "colorama"),
+    *tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["dependency-groups"]["windows"],
 )
 NEEDED = {"wine": "Debian: wine and wine64", "ld": "Debian: binutils", "micromamba": "see mamba.readthedocs.io"}
 INSTALL_TIMEOUT_S = 600
