@@ -21,6 +21,8 @@ class Outcome:
     failures: list[str] = field(default_factory=list)
     # The seconds of each test, with those of the fixtures that it was the first to use.
     times: dict[str, float] = field(default_factory=dict)
+    # Whether pytest selected any test. It may have run none of them, as with --collect-only.
+    collected: bool = True
 
     @property
     def is_empty(self) -> bool:

@@ -24,13 +24,14 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+import coverage_report
 import reports
 from board_cli.services import ROOT
 from isolation import isolated_environment
 from soak_results import GitError, Result, SoakResults
 from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
 
-USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's options]
+USAGE = """usage: ./board test [--quick | --full | --soak] [--coverage] [SUITE…] [pytest's options]
 
   --quick   the default: every part once, with nothing but Python
   --full    every distinct test. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports what lacks them
@@ -40,6 +41,7 @@ USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's 
             continues with the suites that have not passed. A suite that is named always runs
     --again          run all suites, whatever is recorded
     --since=COMMIT   also count the results of COMMIT and later commits; for continuing after a fix
+  --coverage       also list the lines and branches that no test has executed; with suites, those of their packages
 
 What each suite said, and the time of every test, is kept in dist/tests. CONTRIBUTING.md says how long each tier takes.
 """
@@ -68,6 +70,9 @@ class Plan:
     # Whether suites that are recorded as passed are left out, and the earliest commit whose results count.
     resume: bool = False
     since: str | None = None
+    coverage: bool = False
+    # After this many failures, no further suite begins.
+    max_failures: int | None = None
 
     @property
     def live(self) -> bool:
@@ -164,6 +169,8 @@ def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Out
                     progress.say(f"the files of {run.suite.name} stay in {run.temporary} until you delete them")
                 else:
                     cleaner.submit(shutil.rmtree, run.temporary, ignore_errors=True)
+            if plan.max_failures and sum(len(outcome.failures) for outcome in outcomes) >= plan.max_failures:
+                waiting.clear()
             if not plan.live:
                 progress.show(len(outcomes), running)
             time.sleep(POLL_SECONDS)
@@ -198,10 +205,12 @@ def begin(suite: Suite, plan: Plan, directory: Path, variables: dict[str, str]) 
         print(f"\n== {suite.name} ==", flush=True)
     # A separate session lets us kill its children too. At a terminal it stays in ours, for Ctrl-C and debuggers.
     own_session = not (plan.live and sys.stdin.isatty())
-    command = [sys.executable, "-m", "pytest", *suite.arguments, f"--tier={plan.tier}", f"--junitxml={report}", "-q"]
+    measuring = coverage_report.python_options(plan.suites, ROOT, directory) if plan.coverage else []
+    command = [sys.executable, *measuring, "-m", "pytest", *suite.arguments, f"--tier={plan.tier}", f"--junitxml={report}", "-q"]
     temporary = Path(tempfile.mkdtemp(prefix="board-suite-"))
     command.append(f"--basetemp={temporary}")
-    if suite.parallel and plan.tier != QUICK and not plan.pytest_options:
+    # coverage.py would not measure the workers.
+    if suite.parallel and plan.tier != QUICK and not plan.pytest_options and not plan.coverage:
         command += ["--numprocesses=logical", "--dist=worksteal"]
     if plan.in_background(suite):
         command.append("--timeout=0")
@@ -251,6 +260,7 @@ def outcome_of(run: Run, plan: Plan) -> reports.Outcome:
     end(run)
     outcome = reports.read(suite, run.report)
     outcome.seconds = run.seconds
+    outcome.collected = code != NOTHING_COLLECTED
     if code is None:
         outcome.failures.append(f"{suite.name}: not finished within {plan.timeout_seconds(suite)} s")
     elif not (ROOT / suite.path).is_dir():
@@ -276,7 +286,7 @@ def parse(argv: list[str]) -> Plan:
     flags = {f"--{tier}": tier for tier in TIERS}
     tiers = [flags[word] for word in argv if word in flags]
     since = [word.removeprefix("--since=") for word in argv if word.startswith("--since=")]
-    words = [word for word in argv if word not in (*flags, "--again") and not word.startswith("--since=")]
+    words = [word for word in argv if word not in (*flags, "--again", "--coverage") and not word.startswith("--since=")]
     first_option = next((index for index, word in enumerate(words) if word.startswith("-")), len(words))
     names, options = words[:first_option], words[first_option:]
     unknown = sorted(set(names) - {word for suite in SUITES for word in suite.words})
@@ -296,12 +306,12 @@ def parse(argv: list[str]) -> Plan:
         refuse("--again and --since are options of --soak")
     resume = tier == SOAK and not names and not options and "--again" not in argv
     chosen_seed = int(seed) or (1 + secrets.randbelow(10**9) if tier == SOAK else 0)
-    return Plan(tier, suites, options, chosen_seed, resume, since[-1] if since else None)
+    return Plan(tier, suites, options, chosen_seed, resume, since[-1] if since else None, coverage="--coverage" in argv)
 
 
 def open_results(plan: Plan) -> SoakResults | None:
     """Open the recorded soak results. Return None unless whole soak suites run in a writable git checkout."""
-    if plan.tier != SOAK or plan.pytest_options or not os.access(ROOT, os.W_OK):
+    if plan.tier != SOAK or plan.pytest_options or plan.coverage or not os.access(ROOT, os.W_OK):
         return None
     try:
         return SoakResults(ROOT, plan.since)
@@ -339,13 +349,23 @@ def refuse(why: str) -> None:
     sys.exit(2)
 
 
-def main(argv: list[str]) -> int:
-    plan = parse(argv)
+def handle_signals() -> None:
+    """Make SIGTERM and SIGINT raise exceptions, on which `run_suites` stops its processes."""
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
     # A shell starts a background job with SIGINT ignored. The suites would inherit that, but `end` stops them with SIGINT.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+def output_directory() -> Path:
+    """Create and return the directory for the suites' logs and reports."""
     directory = ROOT / "dist" / "tests" if os.access(ROOT, os.W_OK) else Path(tempfile.mkdtemp(prefix="board-tests-"))
     directory.mkdir(parents=True, exist_ok=True)
+    return directory
+
+
+def main(argv: list[str]) -> int:
+    plan, directory = parse(argv), output_directory()
+    handle_signals()
     require_all = os.environ.get("BOARD_REQUIRE_ALL") == "1"
     results, outcomes = open_results(plan), list[reports.Outcome]()
     if results and plan.resume:
@@ -358,7 +378,11 @@ def main(argv: list[str]) -> int:
     what = f"the {plan.tier} tier" + (f" with BOARD_SEED={plan.seed}" if plan.seed else "")
     print(f"running {what}; ./board test --help shows the others", flush=True)
     began = time.monotonic()
+    if plan.coverage:
+        coverage_report.erase(directory)
     outcomes += run_suites(plan, directory, record)
+    if plan.coverage:
+        coverage_report.show(ROOT, directory)
     remark = f"{what} took {time.monotonic() - began:.0f} s; the times of all tests are in {directory}"
     if results:
         remark += f"\nrecorded for {results.version[:8]}; ./board test --soak continues with the suites that have not passed"

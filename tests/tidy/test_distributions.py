@@ -52,6 +52,12 @@ def test_requirements_are_not_ours_and_have_bounds_around_their_pin(project: Pat
         assert pins and all(pin in requirement.specifier for pin in pins)
 
 
+def test_every_development_tool_has_a_pin() -> None:
+    pinned = {canonicalize_name(line.partition("==")[0]) for line in (ROOT / "constraints.txt").read_text("utf-8").splitlines()}
+    entries = [entry for group in manifest(ROOT)["dependency-groups"].values() for entry in group if isinstance(entry, str)]
+    assert {canonicalize_name(Requirement(entry).name) for entry in entries} - pinned == set()
+
+
 @pytest.mark.parametrize("member", sorted(set(MEMBERS) - OF_USERS), ids=lambda path: str(path.relative_to(ROOT)))
 def test_member_is_built_as_the_root_is(member: Path) -> None:
     tables = manifest(member)

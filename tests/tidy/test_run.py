@@ -171,6 +171,26 @@ def test_skipped_test_fails_the_run_only_if_all_are_required(
     assert capsys.readouterr().out.splitlines()[-1] == "1 passed, 1 failed"
 
 
+@pytest.mark.full
+def test_coverage_lists_the_untested_branches_of_the_named_suites(runner: types.ModuleType, capfd) -> None:
+    for name in ("good", "slow", "mixed"):
+        (runner.ROOT / name / "src").mkdir()
+        (runner.ROOT / name / "src/sign.py").write_text("def positive(x):\n    if x < 0:\n        x = -x\n    return x\n")
+    for name, value in {"good": -1, "slow": 1}.items():
+        test = f"from good.src.sign import positive\ndef test_sign(): assert positive({value}) == 1\n"
+        (runner.ROOT / name / f"test_{name}.py").write_text(test)
+
+    def missing(*words: str) -> dict[str, str]:
+        assert runner.main(list(words)) == 0
+        lines = capfd.readouterr().out.splitlines()
+        assert lines[-1].endswith(" passed, 0 failed")
+        return {line.split()[0]: line.split()[-1] for line in lines if "sign.py" in line}
+
+    # Together, the two suites take both branches. The second run does not count what the first one has executed.
+    assert missing("--coverage", "good", "slow") == {"slow/src/sign.py": "1-4"}
+    assert missing("good", "--coverage") == {"good/src/sign.py": "2->4"}
+
+
 def test_many_tests_that_are_skipped_for_one_reason_take_few_lines(capsys: pytest.CaptureFixture[str]) -> None:
     skipped = [f"test_{number} (no compiler)" for number in range(100)]
     outcome = run_tests.reports.Outcome(passed=1, not_run=[*skipped, "test_image (no engine)"])
