@@ -253,7 +253,7 @@ def gate() -> int:
     if not is_release:
         print("this commit is not a release, so this run is only a trial; ./board release VERSION makes one")
     if not release_gate.passes(ROOT, head):
-        print("after a fix, the whole gate runs again; see Releases in CONTRIBUTING.md")
+        print("after a fix, the whole gate runs again; see docs/releasing.md")
         return 1
     if is_release:
         print(f"to publish it: ./board release --tags && git push --atomic origin HEAD {newest.tag}")
@@ -264,7 +264,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board release",
         description="Set the version, write the snapshots and the fixture of a new data format, commit, and create the tag.",
-        epilog="First commit the version's section in CHANGELOG.md. See Releases in CONTRIBUTING.md.",
+        epilog="First commit the version's section in CHANGELOG.md. See docs/releasing.md.",
     )
     action = parser.add_mutually_exclusive_group(required=True)
     action.add_argument("version", metavar="VERSION", nargs="?", help="such as 1.2.0")
