@@ -2,7 +2,7 @@
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import pytest
@@ -31,11 +31,24 @@ def valkey_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeySe
         yield server
 
 
+@contextmanager
+def closing_new_clients() -> Iterator[None]:
+    """Close the Valkey clients that were created meanwhile.
+
+    A service keeps its clients for life, but each test makes new ones. The garbage collector may finalize a socket before the
+    client that would close it, and the ResourceWarning would fail the run.
+    """
+    from_url = Redis.from_url
+    with ExitStack() as clients, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Redis, "from_url", lambda url, **options: clients.enter_context(from_url(url, **options)))
+        yield
+
+
 @pytest.fixture
 def client(valkey_server: ValkeyServer, settings: Any) -> Iterator[Redis]:
     """Yield a client of an empty Valkey, and point the service's settings to it."""
     settings.VALKEY_URL = valkey_server.url
-    with valkey_server.client() as client:
+    with valkey_server.client() as client, closing_new_clients():
         client.flushall()
         yield client
 
