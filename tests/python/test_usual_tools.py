@@ -55,13 +55,14 @@ def test_the_first_change_with_uv(checkout: Path, uv: Path) -> None:
     guide = (checkout / "CONTRIBUTING.md").read_text("utf-8")
     new_test = textwrap.dedent(re.search(r"```python\n(.*?) *```", guide, re.DOTALL)[1])
     edit(checkout / SCORING_TESTS, r"\Z", f"\n\n{new_test}")
-    assert run(checkout, uv, "run", "pytest", SCORING_TESTS).returncode == pytest.ExitCode.TESTS_FAILED
+    assert " 1 failed" in run(checkout, uv, "run", "pytest", "services/popular", "-k", "million").stdout
     new_line = re.search(r"add the line `(.*?)`", guide)[1]
     edit(checkout / "services/popular/src/popular/scoring.py", r"^(?=    return likes)", f"    {new_line}\n")
     must(checkout, uv, "run", "pytest", "services/popular")
     must(checkout, uv, "run", "board", "check", "popular")
 
     (checkout / "untidy.py").write_text('"""A header."""\n\nimport os\n\nx=1\n')
+    must(checkout, "git", "add", "untidy.py")
     assert run(checkout, uv, "run", "pre-commit", "run", "--files", "untidy.py").returncode == 1
     assert (checkout / "untidy.py").read_text() == '"""A header."""\n\nx = 1\n'
 
