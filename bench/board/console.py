@@ -256,5 +256,5 @@ def measure(options: argparse.Namespace) -> list[Figures]:
 def main(argv: list[str]) -> int:
     options = arguments(argv)
     rows = board_table.rows(measure(options), BOUNDS)
-    board_table.report(TITLE, rows, write=not options.no_write, settings=f"{options.kills} kills")
+    board_table.report(TITLE, rows, write=not options.no_write, settings=f"{options.rounds * options.seconds} seconds")
     return 0

@@ -23,6 +23,7 @@ from pathlib import Path
 from types import ModuleType
 
 import requests
+from board_cli.sample import history
 from board_cli.services import SERVICES
 from redis import Redis
 from rich.console import Console
@@ -31,14 +32,15 @@ from running_board import EmbeddedBoard, embedded_board
 from bench.board import small_server, upkeep
 from bench.board.live_likes import likes_seen
 from bench.harness.usage import cpu_seconds, process_tree, proportional_mb
-from bench.report import board_table
-from bench.report.table import FAILED, OURS, Figures, Outcome, Outcomes
+from bench.report import board_table, document
+from bench.report.table import FAILED, OURS, Figures, Outcome, Outcomes, succeeded
 
 TITLE = "Pages"
 # The name of the step that measures everything on the seeded board.
 SEEDED = "seeded"
 ROUNDS, REQUESTS, STARTS = 5, 100, 3
 TIMEOUT_SECONDS = 60.0
+POPULAR_MEMORY = "memory of popular in Valkey, bytes a post"
 # Runs `./board up` without the services in the first argument. Its usual announcement needs the address of web.
 UP_WITHOUT = """
 import sys
@@ -164,6 +166,14 @@ def memory(board: EmbeddedBoard) -> Figures:
     }
 
 
+def popular_memory(board: EmbeddedBoard) -> Figures:
+    """Measure popular's keys on a freshly seeded board, whose posts are all recent enough to be kept."""
+    with Redis(port=board.layout.valkey_port) as valkey:
+        sizes = [valkey.memory_usage(key, samples=0) or 0 for key in valkey.keys("popular:*")]
+    assert len(sizes) >= history.POSTS, f"popular has only {len(sizes)} keys"
+    return {POPULAR_MEMORY: sum(sizes) / history.POSTS}
+
+
 def starts(board: EmbeddedBoard, count: int) -> list[Figures]:
     """Return, for each round, the board's start time relative to a start without the web service."""
     found = []
@@ -237,12 +247,16 @@ def main(argv: list[str]) -> int:
         rows = board_table.rows([small_server.measure(options.memory_limit)], small_server.BOUNDS)
         board_table.report(small_server.TITLE, rows, write=False)
     if options.only in (None, "reading"):
-        rows = board_table.rows_of_parts(dict(measure(options, step_names())), all_bounds())
-        board_table.report(TITLE, rows, write=not options.no_write)
+        results = dict(measure(options, step_names()))
+        rows = board_table.rows_of_parts(results, all_bounds())
+        board_table.report(TITLE, rows, write=False)
+        if not options.no_write:
+            measured = succeeded(results)
+            runs = {f"`{name}`": document.circumstances() for name in measured}
+            document.Manual().update_rows(TITLE, board_table.rows_of_parts(measured, all_bounds()), runs)
     if options.only in (None, "upkeep"):
-        sizes = f"{options.posts[0]:,} and {options.posts[1]:,} posts"
         upkeep_rows = board_table.rows([upkeep.measure(options.posts)], upkeep.BOUNDS)
-        board_table.report(upkeep.TITLE, upkeep_rows, write=not options.no_write, settings=sizes)
+        board_table.report(upkeep.TITLE, upkeep_rows, write=False)
     return int(any(row[-1] == FAILED for row in rows))
 
 
@@ -265,7 +279,9 @@ def measure_seeded(options: argparse.Namespace, outcome: Outcome) -> list[Figure
         with embedded_board(Path(directory)) as board:
             board.must("seed")
             outcome.attempt(partial(costs, board, options.rounds))
-            outcome.attempt(lambda: [round_trips(board), sent_again(board), likes_seen(board), memory(board)])
+            outcome.attempt(
+                lambda: [popular_memory(board), round_trips(board), sent_again(board), likes_seen(board), memory(board)]
+            )
             for name, part in parts().items():
                 if hasattr(part, "measure"):
                     console.print(f"{time.strftime('%H:%M:%S')} {name}")

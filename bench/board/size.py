@@ -40,6 +40,13 @@ PURGE, DELAY, REFUSED = "purge: CPU per stored text, ms", "purge: longest time f
 REQUEST_BOUNDS = {GROWTH.format(name): 1.5 for name in ("list", "post", "search", "write")}
 PURGE_BOUNDS = {PURGE: 1, DELAY: 2, REFUSED: 0}
 BOUNDS = REQUEST_BOUNDS | PURGE_BOUNDS
+# The processes whose shares of each kind of request docs/scaling.md calculates with. Comment's worker is the busiest relay.
+SHARES = {
+    "list": ("web", "valkey"),
+    "post": ("web", "valkey"),
+    "search": ("web", "valkey"),
+    "write": ("notification worker", "comment worker", "valkey"),
+}
 
 
 def log(text: str) -> None:
@@ -90,7 +97,8 @@ def measure(board: PostgresqlBoard, options: argparse.Namespace) -> Figures:
     log(f"made in {board.cpu().total() + time.process_time() - before:.0f} s of CPU")
     figures = logged(sizes(board))
     for name, cost in costs(board, requests, options.rounds, "large").items():
-        figures |= logged({GROWTH.format(name): cost / small[name], f"{name}: CPU, ms": cost})
+        figures |= logged({GROWTH.format(name): cost.total() / small[name].total(), f"{name}: CPU, ms": cost.total()})
+        figures |= {f"{name}: CPU in {process}, ms": cost[process] for process in SHARES[name]}
     if options.only != "requests":
         bulk.fill_log(board, log)
         wait_for_consumers(board)
@@ -161,8 +169,10 @@ def finish_background_work(board: PostgresqlBoard) -> None:
         wait_until(lambda: not client.info("persistence")["aof_rewrite_in_progress"], "Valkey's AOF rewrite", TIMEOUT_SECONDS)
 
 
-def costs(board: PostgresqlBoard, requests: Mapping[str, Callable[[int], object]], rounds: int, label: str) -> Figures:
-    """Return the median CPU time of each kind of request in ms, and print the shares of the processes."""
+def costs(
+    board: PostgresqlBoard, requests: Mapping[str, Callable[[int], object]], rounds: int, label: str
+) -> dict[str, Counter[str]]:
+    """Return the median CPU time of each kind of request in ms, by process."""
     if not requests:
         return {}
     finish_background_work(board)
@@ -170,15 +180,15 @@ def costs(board: PostgresqlBoard, requests: Mapping[str, Callable[[int], object]
     time.sleep(IDLE_SECONDS)
     idle = Counter({name: used / (time.monotonic() - began) for name, used in (board.cpu() - before).items()})
     log(f"{label}, a second of the idle board: {by_process({name: used * 1000 for name, used in idle.items()})}")
-    figures: Figures = {}
+    medians = {}
     for kind, send in requests.items():
         found = [one_round(board, send, idle) for _ in range(rounds + 1)]
         # The first round fills caches and opens connections.
         median = sorted(found[1:], key=Counter.total)[rounds // 2]
         log(f"{label}, {kind}: {by_process(median)}")
-        figures[kind] = median.total()
+        medians[kind] = median
     log(f"{label}, PostgreSQL's ms for each query: " + ", ".join(f"{query} {query_ms(board, query):.1f}" for query in QUERIES))
-    return figures
+    return medians
 
 
 def query_ms(board: PostgresqlBoard, query: str, times: int = 10) -> float:
@@ -235,8 +245,14 @@ def purge(board: PostgresqlBoard) -> Figures:
     wait_for_consumers(board)
     used = {name: cpu / texts * 1000 for name, cpu in (board.cpu() - before).items()}
     log(f"purge, for each of {texts:,} texts: {by_process(used)}")
-    median = {"purge: median time from write to list, s": statistics.median(delays)}
-    return {PURGE: sum(used.values()), DELAY: max(delays), **median, REFUSED: refused, "purge: seconds": seconds}
+    return {
+        PURGE: sum(used.values()),
+        "purge: CPU in its commands per stored text, ms": used["commands"],
+        DELAY: max(delays),
+        "purge: median time from write to list, s": statistics.median(delays),
+        REFUSED: refused,
+        "purge: seconds": seconds,
+    }
 
 
 def seconds_until_listed(board: PostgresqlBoard) -> float:

@@ -69,8 +69,8 @@ def measure(rounds: int) -> list[Figures]:
 def main(argv: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="./board bench work", description=__doc__)
     parser.add_argument("--rounds", type=int, default=ROUNDS, help="default %(default)s")
-    parser.add_argument("--only", choices=("requests", "commands"), help="measure this part, and replace only its rows")
-    parser.add_argument("--no-write", action="store_true", help="only print the results")
+    parser.add_argument("--only", choices=("requests", "commands"), help="measure this part alone")
+    parser.add_argument("--no-write", action="store_true", help="has no effect, because the results are only printed")
     options = parser.parse_args(argv)
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
@@ -78,6 +78,4 @@ def main(argv: list[str]) -> int:
         if options.only in (None, part):
             rows = board_table.rows(run(), BOUNDS)
             table.show(board_table.HEADER, rows)
-            if not options.no_write:
-                document.Manual().update_rows(TITLE, rows, {f"`{part}`": document.circumstances()})
     return 0

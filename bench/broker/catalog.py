@@ -369,7 +369,7 @@ class Measurement:
     times: Callable[[argparse.Namespace, str], int] = every_round
     setups: tuple[Setup, ...] = (1, 3)
     # The setup in which it runs only if `--only` names it.
-    unpublished: Setup | None = None
+    optional_in: Setup | None = None
     baselines: tuple[str, ...] = ()
     # The warmed-up brokers are stopped before it.
     has_own_brokers: bool = False
@@ -394,18 +394,18 @@ MEASUREMENTS = {
     "throughput": Measurement(throughput, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
     "small-records": Measurement(small_records, setups=(1, 3, HOSTS), baselines=(FLOOR,)),
     "encoded-requests": Measurement(encoded, setups=(1,), baselines=(FLOOR,)),
-    "checked-records": Measurement(checked_records, unpublished=3),
+    "checked-records": Measurement(checked_records, optional_in=3),
     "without-compiler": Measurement(without_compiler, setups=(1,)),
     "compaction": Measurement(compact, setups=(1,)),
     "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER, RELEASE)),
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),
     "producers": Measurement(producers),
-    "flush": Measurement(flush, unpublished=1),
+    "flush": Measurement(flush, optional_in=1),
     "kafka-tools": Measurement(kafka_tools),
     "share-consumers": Measurement(share_groups),
     "memory": Measurement(memory, once),
-    "group-joins": Measurement(group_joins, unpublished=3),
+    "group-joins": Measurement(group_joins, optional_in=3),
     "transactions": Measurement(commits, setups=(3,)),
     "read-committed": Measurement(read_committed, setups=(3,)),
     "move": Measurement(move, setups=(3,)),
@@ -418,7 +418,7 @@ MEASUREMENTS = {
     "stop": Measurement(stop, once, (3,), only_waits=True),
     "growth": Measurement(growth, once, (3,)),
     "transactional-ids": Measurement(transactional_ids, ours_once, (3,), has_own_brokers=True),
-    "large-requests": Measurement(many_partitions, ours_few_rounds, unpublished=1, has_own_brokers=True),
+    "large-requests": Measurement(many_partitions, ours_few_rounds, optional_in=1, has_own_brokers=True),
     "maintenance": Measurement(stored_data, ours_once, (1,), has_own_brokers=True),
     "kill-short-session": Measurement(kill_short_session, few_rounds, (3,), has_own_brokers=True),
     "nine-nodes": Measurement(nine_nodes, once, (3,), has_own_brokers=True),

@@ -66,19 +66,19 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     return options
 
 
-def published(setup: table.Setup) -> list[str]:
-    """Return the names of the measurements whose rows make up a table of the docs."""
-    return [name for name, listed in MEASUREMENTS.items() if setup in listed.setups and setup != listed.unpublished]
+def default_names(setup: table.Setup) -> list[str]:
+    """Return the names of the measurements that run without `--only`."""
+    return [name for name, listed in MEASUREMENTS.items() if setup in listed.setups and setup != listed.optional_in]
 
 
-def measure(options: argparse.Namespace, names: Sequence[str]) -> Iterator[tuple[str, Outcomes]]:
+def measure(options: argparse.Namespace, names: Sequence[str], *, with_baselines: bool = True) -> Iterator[tuple[str, Outcomes]]:
     """Run these measurements in the catalog's order, and yield the outcomes of each. Raises NotRun without Java."""
     if not options.ours_only:
         try:
             libs()
         except PeerMissing as missing:
             raise NotRun(f"{missing}; ./board bench --ours-only measures our side alone") from missing
-    sides = sides_of(options)
+    sides = [side for side in sides_of(options) if with_baselines or side.name in (OURS, THEIRS)]
     try:
         for name, measurement in MEASUREMENTS.items():
             if name in names:
@@ -144,22 +144,21 @@ def _warm_up(name: str, measurement: Measurement, side: Side, first_number: int)
 
 def settings(options: argparse.Namespace) -> str:
     warmed = ", JIT warm-up" if options.jit_seconds > 0 and not options.ours_only else ""
-    return f"{options.rounds} rounds of {options.megabytes} MB, {INSTALLED_FORM} record loop{warmed}"
+    rounds = f"{options.rounds} rounds of {options.megabytes} MB or `--seconds {options.seconds:g}`"
+    return f"{rounds}, {INSTALLED_FORM} record loop{warmed}"
 
 
 def main(argv: list[str]) -> int:
     options = arguments(argv)
-    results = dict(measure(options, options.only or published(options.setup)))
+    results = dict(measure(options, options.only or default_names(options.setup)))
     rows, title = table.rows(results, options.setup), TITLES[options.setup]
     run = f"{document.circumstances()}, {settings(options)}"
     Terminal().say(f"\n{title}\n{run}; medians, with the quartiles in brackets.\n")
     table.show(table.HEADER, rows)
     if baselines := table.baseline_rows({options.setup: results}):
         table.show(table.BASELINE_HEADER, baselines)
-    if not (options.no_write or options.ours_only or options.only):
-        document.Manual().replace_table(title, table.HEADER, rows, {"all": run})
-    elif options.update and not options.no_write:
-        # A measurement without any figure leaves its earlier rows in the table, so they keep their run.
-        measured = [name for name, sides in results.items() if sides[OURS].figures or sides.get(THEIRS, Outcome()).figures]
-        document.Manual().update_rows(title, rows, {f"`{name}`": run for name in measured})
+    only_prints = options.no_write or options.ours_only or (options.only and not options.update)
+    if not only_prints:
+        measured = table.succeeded(results)
+        document.Manual().update_rows(title, table.rows(measured, options.setup), {f"`{name}`": run for name in measured})
     return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in rows) else 0

@@ -42,4 +42,4 @@ def report(title: str, table_rows: list[Row], *, write: bool, settings: str = ""
     show(HEADER, table_rows)
     if write:
         run = ", ".join(filter(None, (document.circumstances(), settings)))
-        document.Manual().replace_table(title, HEADER, table_rows, {"all": run})
+        document.Manual().update_rows(title, table_rows, {"all": run})

@@ -1,8 +1,7 @@
 """Writes benchmark results into the documentation, whose text is otherwise written by hand.
 
-A run replaces the table of its section in bench/RESULTS.md, and records itself below that table (`provenance`). The page
-is shorter than the printed table: see `_page_row` and `_without_minor_rows`. The section "Missed goals", the tables of the page
-for users and the figures of the READMEs are derived from the tables after each change.
+A run replaces the rows of bench/RESULTS.md that it has measured, and records itself below their table (`provenance`). The section
+"Missed goals", the tables of the page for users and the figures of the READMEs are derived from the tables after each change.
 """
 
 import os
@@ -14,18 +13,15 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from bench.report import headlines, provenance, summary
-from bench.report.table import LONGEST_WAIT, number
+from bench.report import headlines, provenance, published, summary
 
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS, SUMMARY = "bench/RESULTS.md", "docs/benchmarks.md"
-# The pages that a run changes, and the directory of its plots.
+# The pages that a run changes.
 FILES = (RESULTS, SUMMARY, *headlines.READMES)
-PICTURES = "bench/pictures"
-PROCESS_MEMORY = re.compile(r"memory of [a-z0-9-]+( worker| jobs)?, MB")
-# A section has a table, or until its first run a paragraph that says so.
-TABLE = r"(?:\|.*\n)+|Not measured yet.*\n(?:.+\n)*"
-TABLE_WITH_RUNS = f"(?:{TABLE}){provenance.PATTERN}"
+TABLE = r"(?:\|.*\n)+"
+TABLE_WITH_RUNS = TABLE + provenance.PATTERN
+CPU_INFO = Path("/proc/cpuinfo")
 MARK = re.compile(r"\*\*(.+)\*\*$")
 Row = Sequence[str]
 
@@ -33,9 +29,17 @@ Row = Sequence[str]
 def circumstances() -> str:
     """Describe the date, the commit and the machine of this run."""
     git = subprocess.run(["git", "rev-parse", "--short=8", "HEAD"], cwd=ROOT, capture_output=True, text=True, check=False)
-    machine = f"{os.cpu_count()} cores, {platform.system()} {platform.machine()}"
+    machine = f"{os.cpu_count()} cores of {_cpu_model()}, {platform.system()} {platform.machine()}"
     commit = f"commit `{git.stdout.strip() or 'unknown'}`"
     return f"{time.strftime('%Y-%m-%d')}, {commit}, {machine}, Python {platform.python_version()}"
+
+
+def _cpu_model() -> str:
+    """Return the processor's name. On Linux, `platform.processor` gives at most the architecture."""
+    cpu_info = CPU_INFO.read_text("utf-8") if CPU_INFO.exists() else ""
+    if model := re.search(r"(?m)^model name\s*: (.+)$", cpu_info):
+        return model[1]
+    return platform.processor() or "an unknown CPU"
 
 
 class Manual:
@@ -51,25 +55,19 @@ class Manual:
             shutil.copy(self.root / name, root / name)
         return Manual(root)
 
-    def replace_table(self, title: str, header: Row, rows: Sequence[Row], runs: Mapping[str, str]) -> None:
-        """Replace all results in the section `title` by these printed rows. `runs` says when and how which were measured."""
-        columns = [name for name in header if name not in ("spread", "bound", "verdict")]
-        head = [_line([*columns, "goal"]), "|---" + "|---:" * (len(columns) - 1) + "|---|\n"]
-        self._write_table(title, "".join(head), [*map(_page_row, rows)], runs)
-
     def update_rows(self, title: str, rows: Sequence[Row], runs: Mapping[str, str]) -> None:
-        """Replace or append these printed rows in the section `title`, and keep the others with their runs."""
-        merged = {row[0]: row for row in [*self.rows(title), *map(_page_row, rows)]}
-        head = self._find(RESULTS, title, r"\|.*\n\|.*\n")[1]
-        self._write_table(title, head, [*merged.values()], {**self.runs(title), **runs})
+        """Replace rows of the section `title` by the printed rows of the same names. `runs` says when and how they were measured.
 
-    def replace_pictures(self, title: str, pictures: Mapping[str, tuple[str, bytes]]) -> None:
-        """Write pictures, each a description and an SVG by its path below bench/, and show them in the section `title`."""
-        for path, (_, content) in pictures.items():
-            (self.root / "bench" / path).parent.mkdir(exist_ok=True)
-            (self.root / "bench" / path).write_bytes(content)
-        links = "".join(f"![{description}]({path})\n" for path, (description, _) in pictures.items())
-        self._replace(RESULTS, title, rf"(?:!\[.*\n)+|{TABLE}", links)
+        The other rows keep their values and their runs. A row or a table that is not published is ignored.
+        """
+        if title not in published.PARTS:
+            return
+        measured = {row[0]: _page_row(row) for row in rows}
+        head = self._find(RESULTS, title, r"\|.*\n\|.*\n")[1]
+        body = "".join(_line(measured.get(row[0], row)) for row in self.rows(title))
+        all_runs = provenance.merge(self.runs(title), runs, published.PARTS[title])
+        self._replace(RESULTS, title, TABLE_WITH_RUNS, head + body + provenance.markdown(all_runs))
+        self.derive()
 
     def rows(self, title: str, file: str = RESULTS) -> list[Row]:
         """Return the cells of a section's table, without its header."""
@@ -95,11 +93,6 @@ class Manual:
         for name in headlines.READMES:
             path = self.root / name
             path.write_text(headlines.updated(path.read_text("utf-8"), tables), "utf-8")
-
-    def _write_table(self, title: str, head: str, rows: list[Row], runs: Mapping[str, str]) -> None:
-        body = "".join(map(_line, _without_minor_rows(rows)))
-        self._replace(RESULTS, title, TABLE_WITH_RUNS, head + body + provenance.markdown(runs))
-        self.derive()
 
     def _replace(self, file: str, title: str, pattern: str, new: str) -> None:
         found = self._find(file, title, pattern)
@@ -137,10 +130,3 @@ def _page_row(printed: Row) -> Row:
     goal = re.sub(r"^must (be )?", "", re.sub(r"(?<=\d) x$", "×", bound)).replace("<= ", "≤").replace(">= ", "≥")
     mark = "" if verdict in ("", "holds") else f" **{verdict.lower()}**"
     return [name, *values, goal + mark]
-
-
-def _without_minor_rows(rows: list[Row]) -> list[Row]:
-    """Leave out the memory of single processes, and all longest waits but the worst."""
-    waits = [row for row in rows if row[0].startswith(LONGEST_WAIT) and row[1] != "failed"]
-    worst = max(waits, key=lambda row: number(row[1].split()[0]), default=None)
-    return [row for row in rows if not PROCESS_MEMORY.fullmatch(row[0]) and (row not in waits or row is worst)]

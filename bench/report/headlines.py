@@ -11,6 +11,7 @@ WITHOUT_COMPILER = "without a compiler, produce 100 B events, plain, MB/s"
 MANY_PARTITIONS = "CPU of a request to 200 partitions, ms"
 # For each row of a README's table, a full table and its rows there. The largest of their values, or worst cases, is shown.
 ROWS = (
+    ("Three brokers", ("start to first acknowledged record, s",)),
     ("Three brokers", KILLED),
     ("Three brokers", ("leader stopped (SIGSTOP), s without acknowledgement",)),
     ("Three brokers", ("memory idle, MB",)),
@@ -19,10 +20,19 @@ ROWS = (
     ("One broker", (MANY_PARTITIONS,)),
     ("One broker", (WITHOUT_COMPILER,)),
 )
-MEMORY, MEMORY_STEP_MB = "memory of the whole board after use, MB", 50
-# The rows of the table, and the text up to the board's memory.
-SECTION = re.compile(r"(?m)^(## (?:Performance|성능)\n(?:.*\n)*?\|[-:|]+\n)((?:\|.*\n)+)(\D*)(\d+)")
-NUMBER = re.compile(r"\d[\d,]*(?:\.\d+)?")
+# The table and the row of each number in the paragraph below that table. Both languages have them in this order.
+PARAGRAPH = (
+    ("Pages", "memory of the whole board after use, MB"),
+    ("Pages", "memory of the seeded board under Compose, MB"),
+    ("The REST API", "a post, per s"),
+    ("The REST API", "writing a post, per s"),
+    ("The REST API", "a post in plain Django, per s"),
+    ("The REST API", "writing a post in plain Django, per s"),
+    ("The REST API", "a post in tuned Django, per s"),
+    ("The REST API", "writing a post in tuned Django, per s"),
+)
+SECTION = re.compile(r"(?m)^## (?:Performance|성능)\n(?:.*\n)*?\|[-:|]+\n(?P<rows>(?:\|.*\n)+)(?P<paragraph>\n(?:.+\n)+)")
+NUMBER = re.compile(r"\d+(?:,\d{3})*(?:\.\d+)?")
 Tables = Mapping[str, Sequence[Sequence[str]]]
 
 
@@ -31,17 +41,37 @@ def updated(readme: str, tables: Tables) -> str:
     section = SECTION.search(readme)
     if section is None:
         raise LookupError("the README has no table of headline figures")
+    rows = _updated_rows(section["rows"], tables)
+    paragraph = _updated_paragraph(section["paragraph"], tables)
+    return readme[: section.start("rows")] + rows + paragraph + readme[section.end() :]
+
+
+def _updated_rows(rows: str, tables: Tables) -> str:
     lines = []
-    for line, (title, names) in zip(section[2].splitlines(), ROWS, strict=True):
+    for line, (title, names) in zip(rows.splitlines(), ROWS, strict=True):
         _, label, *cells, _ = line.split("|")
         for column, cell in enumerate(cells):
             if printed := figure(tables.get(title, ()), names, column + 1):
                 value = number(printed)
                 cells[column] = NUMBER.sub(f"{value:,.0f}" if value >= 10 else f"{value:.2g}", cell, count=1)
         lines.append(f"|{label}|{'|'.join(cells)}|\n")
-    memory = figure(tables.get("Pages", ()), (MEMORY,), 1)
-    megabytes = section[4] if memory is None else round(number(memory) / MEMORY_STEP_MB) * MEMORY_STEP_MB
-    return f"{readme[: section.end(1)]}{''.join(lines)}{section[3]}{megabytes}{readme[section.end() :]}"
+    return "".join(lines)
+
+
+def _updated_paragraph(paragraph: str, tables: Tables) -> str:
+    if len(NUMBER.findall(paragraph)) != len(PARAGRAPH):
+        raise LookupError("each number below the README's table needs one entry in PARAGRAPH of bench/report/headlines.py")
+    sources = iter(PARAGRAPH)
+
+    def replacement(old: re.Match[str]) -> str:
+        title, name = next(sources)
+        printed = figure(tables.get(title, ()), [name], 1)
+        if printed is None:
+            return old[0]
+        two_digits = float(f"{number(printed):.2g}")
+        return f"{two_digits:,g}"
+
+    return NUMBER.sub(replacement, paragraph)
 
 
 def figure(rows: Sequence[Sequence[str]], names: Sequence[str], column: int) -> str | None:

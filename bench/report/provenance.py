@@ -5,12 +5,20 @@ ALL to the run of every part that is not named.
 """
 
 import re
-from collections.abc import Mapping
+import statistics
+from collections.abc import Mapping, Sequence
 
 ALL = "all"
 ALL_ROWS, OTHER_ROWS = "all rows", "the other rows"
-# Matches the list with the empty line before it, or nothing if a table has no list yet.
-PATTERN = r"(?:\n(?:- Run of .*\n)+)?"
+# Matches the list with the empty line before it.
+PATTERN = r"\n(?:- Run of .*\n)+"
+
+
+def merge(old: Mapping[str, str], new: Mapping[str, str], parts: Sequence[str]) -> dict[str, str]:
+    """Return the latest run of each of a table's parts. The run of most parts becomes that of ALL."""
+    known = new if ALL in new else {**old, **new}
+    latest = {f"`{part}`": known.get(f"`{part}`") or known[ALL] for part in parts}
+    return latest | {ALL: statistics.mode(latest.values())}
 
 
 def markdown(runs: Mapping[str, str]) -> str:
@@ -20,9 +28,8 @@ def markdown(runs: Mapping[str, str]) -> str:
         if run != runs.get(ALL):
             parts_by_run.setdefault(run, []).append(part)
     lines = [f"- Run of {', '.join(parts)}: {run}\n" for run, parts in parts_by_run.items()]
-    if ALL in runs:
-        lines.append(f"- Run of {OTHER_ROWS if lines else ALL_ROWS}: {runs[ALL]}\n")
-    return "\n" + "".join(lines) if lines else ""
+    lines.append(f"- Run of {OTHER_ROWS if lines else ALL_ROWS}: {runs[ALL]}\n")
+    return "\n" + "".join(lines)
 
 
 def parse(text: str) -> dict[str, str]:

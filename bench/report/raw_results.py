@@ -1,4 +1,4 @@
-"""Keeps the raw results of `./board bench all`, so that a run of hours can be stopped and continued.
+"""Keeps the raw results of `./board bench all`, so that a long run can be stopped and continued.
 
 Each version of the code has a file, with one JSON object for each part that ran to its end. Results are only appended, and the
 last one of a part counts.

@@ -14,6 +14,7 @@ HIGHER, LOWER = "higher", "lower"
 LEVEL_FROM, LEVEL_TO = 0.95, 1.05
 NOT_MEASURED = "not measured"
 POST_PAGE = "CPU of a member's post page {}, all processes, ms"
+JOB = "popular's job in {}, events per CPU-s"
 
 
 @dataclass(frozen=True)
@@ -77,6 +78,10 @@ REST_API = [
     Line(f"{label} (per s)", HIGHER, "The REST API", [f"{name}, per s"], f"{name} in plain Django, per s")
     for label, name in (("Reading a post", "a post"), ("Listing 20", "a list of 20"), ("Writing a post", "writing a post"))
 ]
+CATCHING_UP = [
+    Line(f"Events per CPU second, beside {peer}", HIGHER, "The event pipeline", [JOB.format("its worker")], JOB.format(peer))
+    for peer in ("a bare confluent-kafka loop", "Quix Streams")
+]
 WHOLE_BOARD = [
     *_lines(
         "Pages",
@@ -97,6 +102,7 @@ SECTIONS: dict[str, tuple[str | None, list[Line]]] = {
     "One broker": (THEIRS, ONE_BROKER),
     "Celery": ("Valkey", CELERY),
     "The REST API": ("plain Django", REST_API),
+    "Catching up": ("the peer", CATCHING_UP),
     "A post's page": ("django-machina", PAGES),
     "The whole board": (None, WHOLE_BOARD),
 }

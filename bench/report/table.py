@@ -198,6 +198,11 @@ def failure_cells(outcomes: Outcomes) -> tuple[str, str] | None:
     return ("; ".join(f"{side}: {why}" if len(outcomes) > 1 else why for side, why in reasons), FAILED) if reasons else None
 
 
+def succeeded(results: Results) -> Results:
+    """Return the measurements without any failure. Only their figures may be published."""
+    return {name: outcomes for name, outcomes in results.items() if not failure_cells(outcomes)}
+
+
 def rows(results: Results, setup: Setup, rival: str = THEIRS) -> list[Row]:
     """Return the table's rows, with the columns of HEADER. A measurement that failed gets an extra row with the reason."""
     table_rows: list[Row] = []

@@ -1,4 +1,4 @@
-"""Tests that `./board bench all` continues a stopped run, goes on after a failure, and has a place for every table."""
+"""Tests that `./board bench all` continues a stopped run, goes on after a failure, and measures only what is published."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -8,13 +8,22 @@ from pathlib import Path
 import pytest
 
 from bench import whole_run
+from bench.broker import comparison
 from bench.harness.requirements import NotRun
-from bench.report import board_table, document
+from bench.report import board_table, document, published
 from bench.report.document import Manual
 from bench.report.raw_results import RawResults
-from bench.report.table import OURS, Outcome, Outcomes
+from bench.report.table import OURS, THEIRS, Outcome, Outcomes
 
 pytestmark = pytest.mark.full
+# The row that each fake part measures. Parts `d` and `e` are not published.
+ROWS = {
+    "a": "without a board: first page, s",
+    "b": "without a board: memory, MB",
+    "c": "CPU of the idle board, % of a core",
+    "d": "figure d",
+    "e": "figure e",
+}
 
 
 @dataclass
@@ -29,17 +38,18 @@ class Machine:
             if part in self.errors:
                 raise self.errors.pop(part)
             self.measured.append(part)
-            yield part, {OURS: Outcome([{f"figure {part}": 1}])}
+            yield part, {OURS: Outcome([{ROWS[part]: 1}])}
 
 
 @pytest.fixture
 def machine(real_manual: Manual, monkeypatch: pytest.MonkeyPatch) -> Machine:
-    """Give the command two tables of fake parts, and copies of the pages."""
+    """Give the command three tables of fake parts, and copies of the pages."""
     machine, rows = Machine(), partial(board_table.rows_of_parts, bounds={})
     tables = {
         name: whole_run.Table(name.title(), parts, machine.measure, board_table.HEADER, rows)
-        for name, parts in (("console", "ab"), ("upkeep", "c"))
+        for name, parts in (("console", "abd"), ("pages", "c"), ("upkeep", "e"))
     }
+    monkeypatch.setattr(published, "PARTS", {"Console": ("a", "b"), "Pages": ("c",)})
     monkeypatch.setattr(whole_run, "tables", lambda **_: tables)
     monkeypatch.setattr(whole_run, "DIRECTORY", real_manual.root / "raw")
     monkeypatch.setattr(whole_run, "version_of", lambda *_, **__: "first")
@@ -47,34 +57,62 @@ def machine(real_manual: Manual, monkeypatch: pytest.MonkeyPatch) -> Machine:
     return machine
 
 
-def names(manual: Manual, title: str) -> list[str]:
-    return [row[0] for row in manual.rows(title)]
+def written(manual: Manual) -> list[str]:
+    """Return the fake parts whose figure is on the page."""
+    values = {row[0]: row[1] for row in manual.rows("Console") + manual.rows("Pages")}
+    return [part for part, name in ROWS.items() if values.get(name) == "1"]
 
 
 def test_interrupted_run_continues_with_the_parts_that_are_missing(machine: Machine, real_manual: Manual) -> None:
     machine.errors["b"] = KeyboardInterrupt()
     with pytest.raises(KeyboardInterrupt):
         whole_run.main([])
+    assert written(real_manual) == ["a"]
     assert whole_run.main([]) == 0
     assert machine.measured == ["a", "b", "c"]
-    assert names(real_manual, "Console") == ["figure a", "figure b"]
+    assert written(real_manual) == ["a", "b", "c"]
 
 
-@pytest.mark.parametrize(("error", "cell"), [(OSError("no"), "OSError: no **failed**"), (NotRun("no"), "no **not run**")])
+@pytest.mark.parametrize(("error", "state"), [(OSError("no"), "FAILED  OSError: no"), (NotRun("no"), "not run  no")])
 def test_failed_part_is_named_and_is_the_only_one_to_run_again(
-    machine: Machine, real_manual: Manual, error: Exception, cell: str
+    machine: Machine, real_manual: Manual, error: Exception, state: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     machine.errors["b"] = error
     assert whole_run.main([]) == 1
-    assert real_manual.rows("Console")[-1] == ["b", "-", cell]
+    assert state in capsys.readouterr().out
+    assert written(real_manual) == ["a", "c"]
     assert whole_run.main([]) == 0
     assert machine.measured == ["a", "c", "b"]
 
 
-def test_table_with_a_skipped_part_keeps_its_old_rows(machine: Machine, real_manual: Manual) -> None:
+def test_skipped_part_keeps_its_old_row_and_run(machine: Machine, real_manual: Manual) -> None:
     whole_run.main(["--skip", "console/b"])
-    assert real_manual.rows("Console") == Manual().rows("Console")
-    assert names(real_manual, "Upkeep") == ["figure c"]
+    assert written(real_manual) == ["a", "c"]
+    assert real_manual.rows("Console")[1:] == Manual().rows("Console")[1:]
+    assert real_manual.runs("Console")["`b`"] == Manual().runs("Console")["all"]
+
+
+def test_parts_that_are_measured_one_by_one_end_with_one_run(
+    machine: Machine, real_manual: Manual, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(document, "circumstances", lambda: "Monday")
+    whole_run.main(["--only", "console/a"])
+    whole_run.main(["--only", "console/b"])
+    assert real_manual.runs("Console") == {"all": "Monday"}
+
+
+def test_name_of_a_table_selects_its_published_parts(machine: Machine) -> None:
+    whole_run.main(["--only", "console"])
+    assert machine.measured == ["a", "b"]
+
+
+def test_unpublished_part_or_table_is_only_printed(
+    machine: Machine, real_manual: Manual, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert whole_run.main(["--only", "console/d", "upkeep"]) == 0
+    printed = capsys.readouterr().out
+    assert "figure d" in printed and "figure e" in printed
+    assert (real_manual.root / document.RESULTS).read_bytes() == (document.ROOT / document.RESULTS).read_bytes()
 
 
 def test_results_of_an_earlier_commit_count_only_with_since_and_keep_their_run(
@@ -98,11 +136,15 @@ def test_line_that_a_crash_has_cut_off_is_ignored(tmp_path: Path) -> None:
     assert raw.latest()["one/start"].outcomes == {OURS: Outcome([{"a": 1}])}
 
 
-def test_real_page_has_a_place_for_every_table_and_no_table_that_is_not_measured(real_manual: Manual) -> None:
-    titles = [whole_run.BASELINES, *(listed.title for listed in whole_run.tables().values())]
-    for title in titles:
-        real_manual.replace_table(title, board_table.HEADER, [], {"all": "Monday"})
-    real_manual.replace_pictures(whole_run.PLOTS, {})
-    lines = (real_manual.root / document.RESULTS).read_text("utf-8").splitlines()
-    assert sum(line.startswith(("|", "Not measured")) for line in lines) == 2 * len(titles)
-    assert [line for line in lines if line.startswith("- Run of")] == ["- Run of all rows: Monday"] * len(titles)
+def test_real_page_has_exactly_the_published_tables_and_their_parts_exist() -> None:
+    lines = (document.ROOT / document.RESULTS).read_text("utf-8").splitlines()
+    assert [line.removeprefix("## ") for line in lines if line.startswith("## ")] == ["Missed goals", *published.PARTS]
+    existing = {listed.title: listed.parts for listed in whole_run.tables().values()}
+    for title, parts in published.PARTS.items():
+        assert set(parts) <= set(existing[title]), title
+
+
+def test_brokers_are_measured_without_baselines(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(comparison, "libs", lambda: None)
+    monkeypatch.setattr(comparison, "_rounds", lambda _name, _measurement, sides: [side.name for side in sides])
+    assert dict(whole_run.tables()["one"].measure(["single-records"])) == {"single-records": [OURS, THEIRS]}

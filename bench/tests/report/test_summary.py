@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from bench.report import board_table, headlines, table
+from bench.report import headlines, table
 from bench.report.document import ROOT, SUMMARY, Manual
 from bench.report.summary import HIGHER, LEVEL_FROM, LEVEL_TO, NOT_MEASURED, SECTIONS
 
@@ -54,8 +54,8 @@ def test_value_of_django_machina_comes_from_its_own_row(real_manual: Manual) -> 
 
 
 def test_failed_or_missing_result_leaves_no_old_value_on_the_page(real_manual: Manual) -> None:
-    real_manual.replace_table("Three brokers", table.HEADER, [(READING[0], "failed", "2", "-", "", "")], FRIDAY)
-    real_manual.replace_table("A small server", board_table.HEADER, [], FRIDAY)
+    real_manual.update_rows("Three brokers", [(READING[0], "failed", "2", "-", "", "")], FRIDAY)
+    real_manual.update_rows("A small server", [("smallest limit at which no process is killed, MB", "-", "-", "", "")], FRIDAY)
     assert cells(real_manual, "Three brokers", "Reading") == ["higher", NOT_MEASURED, "2", "-", "-"]
     assert cells(real_manual, "The whole board", "small server") == ["lower", NOT_MEASURED]
 
