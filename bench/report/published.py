@@ -1,0 +1,37 @@
+"""Names the tables of bench/RESULTS.md, and the parts of the benchmarks that their rows come from.
+
+The page itself is the list of rows: a run replaces those that it finds there, and only prints its other figures.
+"""
+
+PARTS = {
+    "One broker": (
+        "small-producers",
+        "offset-commits",
+        "many-partitions",
+        "throughput",
+        "checked-records",
+        "without-compiler",
+        "compaction",
+        "single-records",
+        "producers",
+        "secure",
+    ),
+    "Three brokers": (
+        "start",
+        "throughput",
+        "small-records",
+        "single-records",
+        "move",
+        "create-partitions",
+        "kill",
+        "kill-controller",
+        "stop",
+    ),
+    "Celery": ("all",),
+    "Pages": ("seeded", "compose"),
+    "The REST API": ("all",),
+    "The event pipeline": ("sqlite", "postgresql"),
+    "A small server": ("all",),
+    "Console": ("standalone",),
+    "A large board": ("all",),
+}
