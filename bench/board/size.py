@@ -44,7 +44,7 @@ BOUNDS = REQUEST_BOUNDS | PURGE_BOUNDS
 SHARES = {
     "list": ("web", "valkey"),
     "post": ("web", "valkey"),
-    "search": ("web", "valkey"),
+    "search": ("web",),
     "write": ("notification worker", "comment worker", "valkey"),
 }
 
