@@ -41,3 +41,8 @@ def test_an_overridden_port_reaches_commands_and_environments(tmp_path: Path) ->
 
 def test_a_subclass_that_overrides_no_path_has_the_plain_paths() -> None:
     assert DrillLayout(Path("/data")).paths == DataPaths(Path("/data"))
+
+
+def test_a_patched_port_reaches_the_processes(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(Layout, "valkey_port", 7777)
+    assert [spec.port for spec in Layout(tmp_path).processes() if spec.name == "valkey"] == [7777]

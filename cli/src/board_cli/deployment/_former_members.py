@@ -4,6 +4,7 @@ This package writes `layout.paths.lock_file`. The former `layout.lock_file` is a
 An alias (`tinykraft_wire.aliases`) would not do, because overriding an alias has no effect.
 """
 
+from functools import partial
 from typing import Any
 
 from board_cli.deployment.paths import DataPaths
@@ -21,14 +22,14 @@ _PARTS = {"paths": _public_members(DataPaths), "port_numbers": _public_members(P
 class FormerMembers:
     """A base class with the methods and properties of the parts. They work on a layout, because it has the parts' fields."""
 
-    def __init_subclass__(cls, **options: Any) -> None:
-        """If a subclass overrides a member of a part, let the layout itself be that part, so that callers reach the override."""
-        super().__init_subclass__(**options)
-        for part, members in _PARTS.items():
-            if any(getattr(cls, name) is not member for name, member in members.items()):
-                setattr(cls, part, property(lambda layout: layout))
+
+def _part_or_layout(layout: Any, part: str) -> object:
+    """Return the part. If one of its members is overridden or patched, return the layout, so that callers reach that version."""
+    is_overridden = any(getattr(type(layout), name) is not member for name, member in _PARTS[part].items())
+    return layout if is_overridden else getattr(super(FormerMembers, layout), part)
 
 
-for _members in _PARTS.values():
+for _part, _members in _PARTS.items():
+    setattr(FormerMembers, _part, property(partial(_part_or_layout, part=_part)))
     for _name, _member in _members.items():
         setattr(FormerMembers, _name, _member)

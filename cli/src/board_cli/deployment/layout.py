@@ -26,7 +26,7 @@ from board_cli.services import SERVICES, Service
 
 
 @dataclass(frozen=True)
-class Layout(BoardConfig, FormerMembers):
+class Layout(FormerMembers, BoardConfig):
     """A board on one machine, with the command, directory and environment of each of its processes."""
 
     def processes(self) -> list[ProcessSpec]:
