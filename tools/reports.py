@@ -23,6 +23,8 @@ class Outcome:
     times: dict[str, float] = field(default_factory=dict)
     # Whether pytest selected any test. It may have run none of them, as with --collect-only.
     collected: bool = True
+    # pytest's exit status, or None after a timeout.
+    exit_status: int | None = 0
 
     @property
     def is_empty(self) -> bool:

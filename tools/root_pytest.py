@@ -16,6 +16,9 @@ import reports
 import run_tests
 from suites import QUICK, Suite
 
+# These end the whole run, as they end a single pytest process. Quitting the debugger counts as an interruption.
+FATAL_STATUSES = (pytest.ExitCode.INTERRUPTED, pytest.ExitCode.USAGE_ERROR)
+
 
 def options_without_path(config: pytest.Config) -> list[str]:
     """Return the caller's arguments without the path of the repository. The runner hides PYTEST_ADDOPTS, so they include it."""
@@ -43,7 +46,7 @@ def plan_of(config: pytest.Config) -> run_tests.Plan:
     plan = run_tests.parse([f"--{own.tier}"])
     ignored = [Path(path).resolve() for path in config.option.ignore or []]
     suites = [suite for suite in plan.suites if not any(map((run_tests.ROOT / suite.path).is_relative_to, ignored))]
-    return replace(plan, suites=suites, pytest_options=options, max_failures=config.option.maxfail)
+    return replace(plan, suites=suites, pytest_options=options, max_failures=config.option.maxfail, fatal_statuses=FATAL_STATUSES)
 
 
 def merge_junit_files(files: list[Path], target: Path) -> None:
@@ -55,6 +58,9 @@ def merge_junit_files(files: list[Path], target: Path) -> None:
 
 
 def exit_status(outcomes: list[reports.Outcome]) -> pytest.ExitCode:
+    for outcome in outcomes:
+        if outcome.exit_status in FATAL_STATUSES:
+            return pytest.ExitCode(outcome.exit_status)
     if any(outcome.failures for outcome in outcomes):
         return pytest.ExitCode.TESTS_FAILED
     return pytest.ExitCode.OK if any(outcome.collected for outcome in outcomes) else pytest.ExitCode.NO_TESTS_COLLECTED

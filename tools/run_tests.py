@@ -73,6 +73,8 @@ class Plan:
     coverage: bool = False
     # After this many failures, no further suite begins.
     max_failures: int | None = None
+    # Nor does one begin after a suite has ended with one of these exit statuses.
+    fatal_statuses: tuple[int, ...] = ()
 
     @property
     def live(self) -> bool:
@@ -171,6 +173,8 @@ def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Out
                     cleaner.submit(shutil.rmtree, run.temporary, ignore_errors=True)
             if plan.max_failures and sum(len(outcome.failures) for outcome in outcomes) >= plan.max_failures:
                 waiting.clear()
+            if any(outcome.exit_status in plan.fatal_statuses for outcome in outcomes):
+                waiting.clear()
             if not plan.live:
                 progress.show(len(outcomes), running)
             time.sleep(POLL_SECONDS)
@@ -261,6 +265,7 @@ def outcome_of(run: Run, plan: Plan) -> reports.Outcome:
     outcome = reports.read(suite, run.report)
     outcome.seconds = run.seconds
     outcome.collected = code != NOTHING_COLLECTED
+    outcome.exit_status = code
     if code is None:
         outcome.failures.append(f"{suite.name}: not finished within {plan.timeout_seconds(suite)} s")
     elif not (ROOT / suite.path).is_dir():

@@ -57,6 +57,8 @@ def test_files_of_two_services_are_refused_with_the_command_that_runs_them() -> 
         ("", 1, "test_bad test_good", "1 passed, 1 failed"),
         (". -x", 1, "test_bad", "0 passed, 1 failed"),
         ("--collect-only -q --ignore=first", 0, "", "second/test_second.py::test_good"),
+        pytest.param("-k (", 4, "", "Wrong expression", marks=pytest.mark.soak),
+        pytest.param("--stepwise", 2, "test_bad", "Interrupted", marks=pytest.mark.soak),
         pytest.param("-k good -v", 0, "test_good", "test_good PASSED", marks=pytest.mark.soak),
         pytest.param("-k slow", 5, "", "no test of the quick tier was selected", marks=pytest.mark.soak),
         pytest.param("--rootdir . -k slow . --tier full", 0, "test_slow", "1 passed, 0 failed", marks=pytest.mark.soak),
