@@ -8,7 +8,7 @@ newline), 1.0 is not an integer, and the format `date-time` is checked.
 """
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from functools import cache, partial
 from typing import Any
@@ -81,7 +81,7 @@ def _compiled(pattern: str) -> re.Pattern[str]:
     return re.compile(pattern)
 
 
-_TYPE_NAMES: dict[type, str] = {str: "string", int: "integer", bool: "boolean", type(None): "null"}
+_TYPE_NAMES: dict[type, str] = {str: "string", int: "integer", bool: "boolean", dict: "object", type(None): "null"}
 # For each common keyword, a test of a value against the keyword's argument that never accepts what `jsonschema` would refuse.
 _SHORTCUTS: dict[str, Callable[[Any, Any], object]] = {
     "description": lambda value, text: True,
@@ -114,9 +114,29 @@ def _properties(validator: Any, properties: dict[str, Any], data: Any, schema: A
                 yield from validator.descend(data[name], rules, path=name, schema_path=name)
 
 
+def _unless(keyword: str, is_surely_valid: Callable[[Any, Any, Any], object]) -> Callable[..., Iterable[ValidationError]]:
+    """Return the standard check of a keyword, which is skipped if `is_surely_valid(value, rule, schema)` is true."""
+    standard_check = Draft202012Validator.VALIDATORS[keyword]
+
+    def check(validator: Validator, rule: Any, value: Any, schema: Any) -> Iterable[ValidationError]:
+        return () if is_surely_valid(value, rule, schema) else standard_check(validator, rule, value, schema)
+
+    return check
+
+
+def _has_only_declared_fields(data: Any, rule: Any, schema: Any) -> bool:
+    return type(data) is dict and data.keys() <= schema.get("properties", {}).keys()
+
+
 _Strict = extend(  # type: ignore[no-untyped-call]
     Draft202012Validator,
-    validators={"pattern": _pattern, "properties": _properties},
+    validators={
+        "pattern": _pattern,
+        "properties": _properties,
+        "type": _unless("type", lambda value, name, schema: _TYPE_NAMES.get(type(value)) == name),
+        "required": _unless("required", lambda data, names, schema: type(data) is dict and data.keys() >= set(names)),
+        "additionalProperties": _unless("additionalProperties", _has_only_declared_fields),
+    },
     type_checker=Draft202012Validator.TYPE_CHECKER.redefine("integer", lambda checker, value: type(value) is int),
 )
 

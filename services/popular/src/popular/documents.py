@@ -12,6 +12,9 @@ class DailyCount(NamedTuple):
     total: int
 
 
+_NO_COUNT = DailyCount(version=0, total=0)
+
+
 class Content(TypedDict):
     """What the ranking needs of the article itself."""
 
@@ -82,4 +85,4 @@ def with_days(document: Document, part: CountedPart, days: DailyCounts) -> Docum
 
 def newest(days: DailyCounts) -> DailyCount:
     """Return the count with the highest version, or zeros."""
-    return DailyCount(*max(days.values())) if days else DailyCount(version=0, total=0)
+    return DailyCount(*max(days.values())) if days else _NO_COUNT

@@ -16,6 +16,7 @@ PART = "entries"
 # Names the entries that one event needs, given the document with those that are loaded so far.
 Needs = Callable[[Document], Iterable[str]]
 ROUNDS_MAX = 5  # An entry can lead to another one, which takes a further round trip.
+_ENTRY_JSON = json.JSONEncoder(separators=(",", ":"), sort_keys=True)  # With options, `json.dumps` builds one for each call.
 
 
 def load_needed(transaction: BufferedTransaction, documents: Mapping[str, Document], needs: Sequence[tuple[str, Needs]]) -> None:
@@ -62,6 +63,6 @@ def write(transaction: BufferedTransaction, key: str, before: Document, after: D
     old, new = before.get(PART, {}), after.get(PART, {})
     for name, entry in new.items():
         if entry != old.get(name):
-            transaction.hset(key, name, json.dumps(entry, separators=(",", ":"), sort_keys=True))
+            transaction.hset(key, name, _ENTRY_JSON.encode(entry))
     for name in old.keys() - new.keys():
         transaction.hset(key, name, None)

@@ -20,7 +20,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import wraps
 from itertools import islice
-from typing import Any, TypeVar, cast
+from typing import Any, NamedTuple, TypeVar, cast
 
 from redis import Redis, RedisError, WatchError
 from redis.exceptions import LockError, OutOfMemoryError
@@ -71,6 +71,15 @@ class _Effect:
     step: Step | None = None
     event_ms: int | None = None
     needs: _entries.Needs | None = None  # Without it, all entries are loaded, which only works outside a batch.
+
+
+class _Keys(NamedTuple):
+    """The keys of one aggregate. A transaction builds them once, however many of its events are about that aggregate."""
+
+    prefix: str  # All keys of the generation begin with it.
+    parts: list[str]  # The document's key, followed by those of its separately stored parts.
+    entries: str
+    address: str
 
 
 class _Overtaken(DependencyDown):
@@ -193,11 +202,17 @@ class ProjectionStore:
         parts = ("document", *self._apart)
         return [f"{self._name}:{generation}:{generation.key(part, kind, aggregate_id)}" for part in parts]
 
-    def _address_key(self, generation: Generation, aggregate: tuple[str, str]) -> str:
-        return f"{self._name}:{generation}:{generation.key('event', *aggregate)}"
-
     def _entries_key(self, generation: Generation, kind: str, aggregate_id: str) -> str:
         return f"{self._name}:{generation}:{generation.key(_entries.PART, kind, aggregate_id)}"
+
+    def _keys(self, generation: Generation, kind: str, aggregate_id: str) -> _Keys:
+        prefix = f"{self._name}:{generation}"
+        return _Keys(
+            prefix,
+            parts=self._document_keys(generation, kind, aggregate_id),
+            entries=self._entries_key(generation, kind, aggregate_id),
+            address=f"{prefix}:{generation.key('event', kind, aggregate_id)}",
+        )
 
     def _without_entries(self, document: Document) -> Document:
         return {part: value for part, value in document.items() if part != _entries.PART} if self._has_entries else document
@@ -297,7 +312,9 @@ class ProjectionStore:
         prefix = f"{self._name}:{generation}"
         # A replayed dead letter neither checks nor moves the position.
         moves = {self._position_key(prefix, (step.topic, step.partition)): step for step in steps if not step.is_repeated}
-        self._load(transaction, generation, moves, effects)
+        aggregates = {effect.aggregate for effect in effects}
+        keys = {aggregate: self._keys(generation, *aggregate) for aggregate in aggregates}
+        self._load(transaction, keys, moves, effects)
         self._check_generation(generation, transaction.get(self._pointer))
         for key, step in moves.items():
             position = transaction.get(key)
@@ -306,24 +323,26 @@ class ProjectionStore:
             transaction.set(key, str(step.next))
         document = None
         for effect in effects:
-            document = self._apply_effect(transaction, generation, effect)
+            document = self._apply_effect(transaction, keys[effect.aggregate], effect)
         transaction.commit()
         return document
 
     def _load(
-        self, transaction: BufferedTransaction, generation: Generation, position_keys: Iterable[str], effects: Sequence[_Effect]
+        self,
+        transaction: BufferedTransaction,
+        keys: Mapping[tuple[str, str], _Keys],
+        position_keys: Iterable[str],
+        effects: Sequence[_Effect],
     ) -> None:
         """Watch and read all that the effects will need, so that they take no round trips of their own."""
-        aggregates = {effect.aggregate for effect in effects}
-        document_keys = [key for aggregate in aggregates for key in self._document_keys(generation, *aggregate)]
+        document_keys = [key for its_keys in keys.values() for key in its_keys.parts]
         replays = [effect for effect in effects if effect.step is not None and effect.step.is_repeated]
-        address_keys = [self._address_key(generation, effect.aggregate) for effect in replays]
-        cutoff_keys = [f"{self._name}:{generation}:cutoff:{kind}" for kind, _ in aggregates]
+        address_keys = [keys[effect.aggregate].address for effect in replays]
+        cutoff_keys = [f"{its_keys.prefix}:cutoff:{kind}" for (kind, _), its_keys in keys.items()]
         transaction.load(watched=[self._pointer, *position_keys, *document_keys, *address_keys], unwatched=cutoff_keys)
         if self._has_entries and len(effects) > 1:
-            keys = {aggregate: self._entries_key(generation, *aggregate) for aggregate in aggregates}
-            documents = {key: self._get_document(transaction, generation, aggregate) or {} for aggregate, key in keys.items()}
-            needs = [(keys[effect.aggregate], effect.needs) for effect in effects if effect.needs is not None]
+            documents = {its_keys.entries: self._get_document(transaction, its_keys) or {} for its_keys in keys.values()}
+            needs = [(keys[effect.aggregate].entries, effect.needs) for effect in effects if effect.needs is not None]
             _entries.load_needed(transaction, documents, needs)
 
     def _check_generation(self, generation: Generation, pointer: str | None) -> None:
@@ -334,24 +353,21 @@ class ProjectionStore:
         if self._generation is None and live != generation:
             raise WatchError("the projection was swapped")
 
-    def _get_document(
-        self, transaction: BufferedTransaction, generation: Generation, aggregate: tuple[str, str]
-    ) -> Document | None:
-        texts = [transaction.get(key) for key in self._document_keys(generation, *aggregate)]
+    def _get_document(self, transaction: BufferedTransaction, keys: _Keys) -> Document | None:
+        texts = [transaction.get(key) for key in keys.parts]
         return self._join(texts) if any(texts) else None
 
-    def _apply_effect(self, transaction: BufferedTransaction, generation: Generation, effect: _Effect) -> Document | None:
+    def _apply_effect(self, transaction: BufferedTransaction, keys: _Keys, effect: _Effect) -> Document | None:
         """Change one document in the transaction, and return the result."""
-        prefix = f"{self._name}:{generation}"
+        prefix = keys.prefix
         kind, aggregate_id = effect.aggregate
         step = effect.step
-        document = self._get_document(transaction, generation, effect.aggregate)
+        document = self._get_document(transaction, keys)
         if self._has_entries and document is not None:
-            entries_key = self._entries_key(generation, kind, aggregate_id)
             if effect.needs is None:
-                _entries.load_all(self._client, {entries_key: document})
+                _entries.load_all(self._client, {keys.entries: document})
             else:
-                _entries.load_needed(transaction, {entries_key: document}, [(entries_key, effect.needs)])
+                _entries.load_needed(transaction, {keys.entries: document}, [(keys.entries, effect.needs)])
         cutoff = transaction.get(f"{prefix}:cutoff:{kind}")
         is_evicted = document is None and reads.may_be_evicted(aggregate_id, Cutoff.parse(cutoff))
         skips_event = is_evicted and step is not None
@@ -360,16 +376,15 @@ class ProjectionStore:
             # A document that a merge brings back is stale too, because it may predate an event that was skipped.
             transaction.zadd(f"{prefix}:stale:{kind}", aggregate_id, time.time_ns() // 1000)
         if change is not None:
-            self._write(transaction, generation, effect.aggregate, document or {}, change)
+            self._write(transaction, keys, aggregate_id, document or {}, change)
             document = change.document
         if step is not None and not step.is_repeated and effect.event_ms is not None:
             transaction.set(f"{prefix}:last-event-ms", str(effect.event_ms))
         if step is not None and document is not None:
             # Store where in Kafka the aggregate's last event is, even if a merge had already made the event's change. A replayed
             # event is rarely the last, so it does not overwrite a stored address.
-            address_key = self._address_key(generation, effect.aggregate)
-            if not step.is_repeated or transaction.get(address_key) is None:
-                transaction.set(address_key, f"{step.topic}:{step.partition}:{step.next - 1}")
+            if not step.is_repeated or transaction.get(keys.address) is None:
+                transaction.set(keys.address, f"{step.topic}:{step.partition}:{step.next - 1}")
             if change is not None or not step.is_restated:  # A republished state that changes nothing is no news.
                 self._publish(transaction, step, aggregate_id, document)
         return document
@@ -380,36 +395,26 @@ class ProjectionStore:
             cause = {} if step.event is None else {"event": dict(step.event)}
             transaction.publish(f"{self._name}:news", _text({"id": aggregate_id, **update, **cause}))
 
-    def _write(
-        self,
-        transaction: BufferedTransaction,
-        generation: Generation,
-        aggregate: tuple[str, str],
-        before: Document,
-        change: Change,
-    ) -> None:
+    def _write(self, transaction: BufferedTransaction, keys: _Keys, aggregate_id: str, before: Document, change: Change) -> None:
         """Store a change. A separately stored part is written only if it has changed."""
         if self._has_entries:
-            _entries.write(transaction, self._entries_key(generation, *aggregate), before, change.document)
-            change = Change(self._without_entries(change.document), change.places)
-        document_key, *apart_keys = self._document_keys(generation, *aggregate)
-        if change.document:
-            transaction.set(
-                document_key, _text({part: value for part, value in change.document.items() if part not in self._apart})
-            )
+            _entries.write(transaction, keys.entries, before, change.document)
+        document = self._without_entries(change.document)
+        document_key, *apart_keys = keys.parts
+        if document:
+            transaction.set(document_key, _text({part: value for part, value in document.items() if part not in self._apart}))
         else:
             transaction.delete(document_key)
-            transaction.delete(self._address_key(generation, aggregate))
+            transaction.delete(keys.address)
         for part, key in zip(self._apart, apart_keys, strict=True):
-            content = change.document.get(part)
+            content = document.get(part)
             if content is None and transaction.get(key) is not None:
                 transaction.delete(key)
             elif content is not None and content != before.get(part):
                 transaction.set(key, _text(content))
-        member = _member(aggregate[1])
-        index_prefix = f"{self._name}:{generation}:index"
+        member = _member(aggregate_id)
         for index, score in change.places.items():
-            transaction.zadd(f"{index_prefix}:{index}", member, score)
+            transaction.zadd(f"{keys.prefix}:index:{index}", member, score)
 
     @_waits_for_eviction
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
