@@ -21,7 +21,7 @@ from board_cli.installation import tinykraft
 from mail_server import MailServer
 from peers.postgresql import PostgresMissing, binaries, postgresql
 from peers.valkey import valkey as valkey_server
-from promises import app_user, club, corrected, kept_records, moved_in, private_club, site_settings, stored
+from promises import app_user, club, corrected, handed_over, kept_records, moved_in, private_club, site_settings, stored
 from promises.stored import TESTDATA, Services
 from redis import Redis
 from repeats import soak_after
@@ -81,6 +81,8 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
             corrected.check(board, story["corrected"])
         if "app_user" in story:
             app_user.check(board, services, story["app_user"])
+        if "handed_over" in story:
+            handed_over.check(board, services, story["handed_over"])
         if "moved_in" in story:
             check_moved_in(board, services, story["moved_in"], mail, tmp_path / "backups")
         if "club" in story:
@@ -142,6 +144,8 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
                 corrected.check(board, story["corrected"])
             if "app_user" in story:
                 app_user.check(board, services, story["app_user"])
+            if "handed_over" in story:
+                handed_over.check(board, services, story["handed_over"])
             if "moved_in" in story:
                 check_moved_in(board, services, story["moved_in"], mail, tmp_path / "backups")
             if "club" in story:

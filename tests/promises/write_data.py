@@ -2,7 +2,7 @@
 
 `./board release` runs this for a new format. For another commit, or for a second fixture of a format:
 
-    git worktree add ../release COMMIT && ../release/board --help    # installs that release
+    git worktree add ../release COMMIT && ../release/board status    # installs that release, and finds no board
     PYTHONPATH=tests:tests/support .venv/bin/python -m promises.write_data ../release FORMAT
 
 `testdata/format-N.tar.xz` has the release's data directory, and dumps of the same story told to its services on PostgreSQL.
@@ -15,6 +15,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 import tarfile
 import tempfile
 from pathlib import Path
@@ -25,12 +26,13 @@ from confluent_kafka import TopicPartition
 from mail_server import MailServer
 from peers.postgresql import postgresql
 from peers.valkey import valkey as valkey_server
-from promises import app_user, club, corrected, kept_records, moved_in, private_club, site_settings, stored
+from promises import app_user, club, corrected, handed_over, kept_records, moved_in, private_club, site_settings, stored
 from promises.stored import Services
 from redis import Redis
 from running_board import NO_LIMITS, EmbeddedBoard, RunningBoard
 from waiting import TIMEOUT_SECONDS
 
+ROOT = Path(__file__).resolve().parents[2]
 ACCOUNT = {"name": "minji", "password": "outbox before broker"}
 # Run by the release: its token and its session must outlive the fixture.
 OUTLIVE = """
@@ -129,6 +131,16 @@ def has_refresh_tokens(services: Services) -> bool:
     return (services.checkout / "services/web/src/board_web/accounts/migrations/0015_refresh_tokens.py").exists()
 
 
+def has_hand_overs(services: Services) -> bool:
+    """Notification's hand-overs came with format 18, like everything in `handed_over`."""
+    return (services.checkout / "services/notification/src/notification/migrations/0007_hand_overs.py").exists()
+
+
+def python_of(checkout: Path) -> Path:
+    """The present checkout's environment may be `.venv-board`, or the one that BOARD_VENV names, and this program runs in it."""
+    return Path(sys.executable) if checkout == ROOT else checkout / ".venv/bin/python"
+
+
 def keep_mail_waiting(services: Services, story: Json) -> None:
     if has_mail_task(services):
         services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
@@ -138,7 +150,7 @@ def keep_mail_waiting(services: Services, story: Json) -> None:
 
 def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
     """Run the release's `./board up` on `data`, and use it."""
-    python, board = checkout / ".venv/bin/python", EmbeddedBoard(data)
+    python, board = python_of(checkout), EmbeddedBoard(data)
 
     def run(command: str, *arguments: str) -> None:
         words = [python, "-m", "demo", command, "--data", data, *arguments]
@@ -163,6 +175,8 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
             story["corrected"] = corrected.tell_story(board, services, story["club"]["tokens"])
         if has_refresh_tokens(services):
             story["app_user"] = app_user.tell_story(board, services, story["club"]["tokens"][0])
+        if has_hand_overs(services):
+            story["handed_over"] = handed_over.tell_story(board, services, story["club"]["tokens"][0])
         if has_mail_task(services):
             club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
@@ -186,7 +200,7 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
     with postgresql("board") as url, tempfile.TemporaryDirectory() as directory, valkey_server(Path(directory)) as valkey:
         databases = stored.create_databases(url, names)
         environment = MailServer().environment | NO_LIMITS | {"VALKEY_URL": valkey.url, "READING_CHECKS": "strict"}
-        services = Services(checkout, checkout / ".venv/bin/python", databases, data / "keys", environment)
+        services = Services(checkout, python_of(checkout), databases, data / "keys", environment)
         with services.serving() as board:
             story = {}
             if "search" in names:
@@ -202,6 +216,8 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
                         story["corrected"] = corrected.tell_story(board, services, story["club"]["tokens"])
                     if has_refresh_tokens(services):
                         story["app_user"] = app_user.tell_story(board, services, story["club"]["tokens"][0])
+                    if has_hand_overs(services):
+                        story["handed_over"] = handed_over.tell_story(board, services, story["club"]["tokens"][0])
                     club.wait_for_empty_outboxes(board)
             if has_mail_task(services):
                 club.ask_for_a_mail(board)
