@@ -10,6 +10,7 @@ _SERVICEKIT = (
     *("management.commands.all_in_one", "management.commands.worker", "outbox.changes", "outbox.waking", "rest.neighbours"),
     *("rest.pagination", "rest.service_key", "runtime.command_line", "runtime.logs", "runtime.periodic", "runtime.public_url"),
     *("consuming.groups", "tasks.jobs", "telemetry.registry", "telemetry.tasks"),
+    *("consuming.marks", "outbox._watermarks", "rest.etags"),
 )
 MODULES = (
     "django.contrib.admindocs.views",  # for the REST framework
@@ -35,6 +36,7 @@ MODULES = (
     "celery.events.dispatcher",
     "celery.fixups.django",
     "tinykraft_celery.transport",
+    "tinykraft_wire.client._unread_records",
     "tinykraft_wire.client.offers",
     "tinykraft_wire.client.rights",
     "confluent_kafka.admin",
@@ -53,10 +55,15 @@ MODULES = (
     "servicekit.runtime.preloading:initialize_openssl",
     *(f"servicekit.{name}" for name in _SERVICEKIT),
     *("board_events.catalog", "board_events.fields", "board_rules.excerpts", "board_rules.masks", "board_rules.mentions"),
-    *("board_rules.reading.lease", "board_rules.reading.routes", "board_rules.text_limits"),
+    *("board_rules.reading._lag", "board_rules.reading.lease", "board_rules.reading.routes", "board_rules.text_limits"),
 )
 # For web's own fork server, which has set up Django and ends after startup. Web's server and worker both need these.
-WEB_MODULES = ("board_web.accounts.admission", "board_web.importing.claims", "board_web.mail.approval_mail")
+WEB_MODULES = (
+    *("board_web.accounts.admission", "board_web.importing.claims", "board_web.mail.approval_mail"),
+    *("board_web.accounts.resetting", "board_web.accounts.second_factor", "board_web.accounts.services"),
+    *("board_web.console.offsets.recorder", "board_web.console.snapshots", "board_web.live.changes", "board_web.live.feed"),
+    *("board_web.moderation.removals", "board_web.moderation.reports", "board_web.personal.export_files"),
+)
 # For the brokers' fork server. A broker imports a handler at its first request, and each of the board's brokers needs these.
 _HANDLERS = (
     *("api_versions", "consumer_group_heartbeat", "describe_cluster", "describe_configs", "describe_topic_partitions", "fetch"),
