@@ -179,8 +179,10 @@ def peers(side: LoadedBoard) -> Figures:
 
 @contextmanager
 def _running(checkout: Path, database: str) -> Iterator[LoadedBoard]:
+    python = _python_of(checkout)
+    _compile_bytecode(python, checkout)
     if database == "postgresql":
-        with postgresql_board(_python_of(checkout), ENVIRONMENT) as on_postgresql:
+        with postgresql_board(python, ENVIRONMENT) as on_postgresql:
             yield LoadedBoard(on_postgresql, on_postgresql.cpu)
         return
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
@@ -201,6 +203,14 @@ def _python_of(checkout: Path) -> str:
     environment = os.environ | {"BOARD_VENV": str(checkout / ".venv"), "PYTHON": PYTHON}
     subprocess.run([checkout / "board", "status"], env=environment, capture_output=True, check=False)
     return str(checkout / ".venv/bin/python")
+
+
+def _compile_bytecode(python: str, checkout: Path) -> None:
+    """Compile a checkout and its libraries. A board that has to do that while it starts keeps about a tenth more memory."""
+    directories = [checkout / name for name in ("broker", "cli", "libs", "services")]
+    libraries = Path(python).parents[1] / "lib"
+    # Some libraries contain files that do not compile, such as templates.
+    subprocess.run([python, "-m", "compileall", "-qq", "-j", "0", *directories, libraries], check=False)
 
 
 def _compare(earlier: LoadedBoard, present: LoadedBoard, measurement: Callable[[LoadedBoard], Figures]) -> Figures:
