@@ -41,6 +41,8 @@ ENVIRONMENT = {"BOARD_COMMIT_INTERVAL_MS": "500"}
 WARM_UP_WRITES = 90
 IDLE_SECONDS = 10
 READ_SECONDS = 2
+# A round of the light load has this many short turns for each board, so that a slow minute of the machine affects both alike.
+LIGHT_TURNS = 4
 GOALS = {
     "writes applied by all groups": AtLeast(1.3),
     "CPU of a write at saturation": 0.7,
@@ -140,8 +142,8 @@ def light_load(side: LoadedBoard) -> Figures:
         return statistics.median(delays)
 
     return {
-        "until a single post is listed, ms": median_delay(15, 0.7),
-        "until a post is listed at 10 posts a second, ms": median_delay(40, 0.1),
+        "until a single post is listed, ms": median_delay(5, 0.7),
+        "until a post is listed at 10 posts a second, ms": median_delay(15, 0.1),
         "reads of a list, per s": saturate(f"{side.list_url}?page_size=20", READ_SECONDS) / READ_SECONDS,
     }
 
@@ -199,18 +201,16 @@ def _running(checkout: Path, database: str) -> Iterator[LoadedBoard]:
 def _python_of(checkout: Path) -> str:
     if checkout == document.ROOT:
         return sys.executable
-    # Any command makes the launcher install the environment. This one then fails, because no board is running.
+    # This makes the launcher install the benchmarks' packages, as in this checkout. They add to the memory of every process.
     environment = os.environ | {"BOARD_VENV": str(checkout / ".venv"), "PYTHON": PYTHON}
-    subprocess.run([checkout / "board", "status"], env=environment, capture_output=True, check=False)
+    subprocess.run([checkout / "board", "help", "bench"], env=environment, capture_output=True, check=True)
     return str(checkout / ".venv/bin/python")
 
 
 def _compile_bytecode(python: str, checkout: Path) -> None:
-    """Compile a checkout and its libraries. A board that has to do that while it starts keeps about a tenth more memory."""
-    directories = [checkout / name for name in ("broker", "cli", "libs", "services")]
-    libraries = Path(python).parents[1] / "lib"
-    # Some libraries contain files that do not compile, such as templates.
-    subprocess.run([python, "-m", "compileall", "-qq", "-j", "0", *directories, libraries], check=False)
+    """Compile a checkout's packages. A board that has to do that while it starts keeps more memory."""
+    sources = [path for pattern in ("*/src", "libs/*/src", "services/*/src") for path in checkout.glob(pattern)]
+    subprocess.run([python, "-m", "compileall", "-q", *sources], check=True)
 
 
 def _compare(earlier: LoadedBoard, present: LoadedBoard, measurement: Callable[[LoadedBoard], Figures]) -> Figures:
@@ -237,7 +237,7 @@ def _measure_on(database: str, options: argparse.Namespace) -> Iterator[Figures]
         for _ in rounds:
             yield compare(partial(hot_post, writes=options.writes // 2))
         if database == "sqlite":
-            yield from (compare(light_load) for _ in rounds)
+            yield from (compare(light_load) for _ in range(options.rounds * LIGHT_TURNS))
             time.sleep(IDLE_SECONDS)  # The processes poll more often for a while after their last work.
             yield from (compare(at_rest) for _ in rounds)
         yield compare(seed)
