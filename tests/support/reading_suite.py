@@ -110,8 +110,8 @@ def bootstrap_servers() -> Iterator[str]:
 
 
 @pytest.fixture
-def publish(bootstrap_servers: str) -> Callable[..., None]:
-    """Return a function that sends events to their topics on a real broker."""
+def publish(bootstrap_servers: str) -> Iterator[Callable[..., None]]:
+    """Yield a function that sends events to their topics on a real broker."""
     producer = Producer({"bootstrap.servers": bootstrap_servers, "partitioner": "murmur2_random"})
 
     def send(*events: Envelope) -> None:
@@ -119,7 +119,8 @@ def publish(bootstrap_servers: str) -> Callable[..., None]:
             producer.produce(CATALOG[event.type].topic, key=event.subject.encode(), value=encode(event))
         assert producer.flush(30) == 0
 
-    return send
+    with producer:  # If it outlived its broker, it would log connection errors between the results of later tests.
+        yield send
 
 
 @contextmanager

@@ -75,6 +75,14 @@ def test_like_event_with_an_invalid_or_missing_field_is_rejected(change: dict[st
     assert not check.is_valid({name: value for name, value in LIKED.items() if name not in change})
 
 
+@pytest.mark.parametrize(
+    ("data", "keyword"),
+    [([], "type"), (None, "type"), ({"user_id": "1"}, "required"), (LIKED | {"mood": "good"}, "additionalProperties")],
+)
+def test_data_of_the_wrong_form_is_rejected_by_the_keyword_that_it_breaks(data: Any, keyword: str) -> None:
+    assert {error.validator for error in catalog.validator(article.LIKED, 1).iter_errors(data)} == {keyword}
+
+
 @pytest.mark.parametrize("time", ["0Z", "2026-13-01T00:00:00Z", "2026-03-01T00:00:00", "2026-03-01T00:00:00+09:00", "", 5])
 def test_timestamp_that_is_not_rfc_3339_in_utc_is_rejected(time: Any) -> None:
     check = catalog.validator(article.DELETED, 1)
