@@ -247,7 +247,6 @@ def purge(board: PostgresqlBoard) -> Figures:
     log(f"purge, for each of {texts:,} texts: {by_process(used)}")
     return {
         PURGE: sum(used.values()),
-        "purge: CPU in its commands per stored text, ms": used["commands"],
         DELAY: max(delays),
         "purge: median time from write to list, s": statistics.median(delays),
         REFUSED: refused,
