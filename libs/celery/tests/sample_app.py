@@ -8,11 +8,21 @@ from pathlib import Path
 
 import tinykraft_celery  # noqa: F401 - it registers the URL's scheme
 from celery import Celery, Task, signals
+from celery.backends.filesystem import FilesystemBackend
 
 app = Celery("sample", broker=os.environ["SAMPLE_URL"], fixups=[])
 app.conf.update(result_backend="rpc://", task_acks_late=True, task_reject_on_worker_lost=True, task_ignore_result=True)
 app.conf.update(json.loads(os.environ["SAMPLE_SETTINGS"]))
 DIRECTORY = Path(os.environ["SAMPLE_DIRECTORY"])
+
+
+class AtomicFilesystemBackend(FilesystemBackend):
+    """Renames each result into place. Celery's own backend writes in place, so a client may read half of a result."""
+
+    def set(self, key, value):
+        temporary_key = b"temporary-" + key
+        super().set(temporary_key, value)
+        os.replace(self._filename(temporary_key), self._filename(key))
 
 
 def record_event(what: str, name: object, deliveries: int = 0) -> None:

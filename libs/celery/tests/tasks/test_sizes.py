@@ -109,7 +109,7 @@ def test_results_chains_chords_and_retries_may_be_larger_than_a_task(make_projec
 
     (tmp_path / "results").mkdir()
     backend = f"file://{tmp_path}/results"
-    project.workers(1, "--pool=solo", result_backend=backend)
+    project.workers(1, "--pool=solo", result_backend=f"sample_app:AtomicFilesystemBackend+{backend}")
     with Celery(broker=project.url, backend=backend, fixups=[], set_as_current=False) as app:
         header = [app.signature("text", [50_000]) for _ in range(20)]
         assert chord(header, app.signature("length"), app=app).delay().get(timeout=120, interval=0.05) == 1_000_000
