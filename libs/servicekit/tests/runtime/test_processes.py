@@ -83,6 +83,25 @@ def test_process_exits_cleanly_on_sigint(kind: str, database: Database, tmp_path
     assert process.process.wait(60) == 0
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets `kill` choose the thread")
+@every_kind
+@on_sqlite
+def test_process_exits_when_another_thread_receives_the_signal(kind: str, database: Database, tmp_path: Path) -> None:
+    """The kernel may hand a process's signal to any of its threads, such as one that has just started."""
+    with ServiceProcess(MANAGE, kind, tmp_path / "log") as service:
+        process = service.process
+        assert process is not None
+        service.ready()
+        os.kill(oldest_other_thread(process.pid), signal.SIGTERM)
+        assert process.wait(30) == 0
+
+
+def oldest_other_thread(pid: int) -> int:
+    """Return the id of the first thread after the main one that does not block signals, as librdkafka's threads do."""
+    _main, *others = Path(f"/proc/{pid}/task").iterdir()
+    return next(int(thread.name) for thread in others if f"SigBlk:\t{0:016}" in (thread / "status").read_text())
+
+
 @on_sqlite
 def test_a_request_that_has_begun_is_finished(database: Database, tmp_path: Path) -> None:
     mark = tmp_path / "mark"

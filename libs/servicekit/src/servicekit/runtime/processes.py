@@ -6,9 +6,7 @@ is abandoned, which is safe because its work can be repeated. One that fails end
 
 import logging
 import signal
-import sys
 import threading
-import time
 from argparse import ArgumentTypeError
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -26,6 +24,7 @@ from servicekit.runtime.project import service_name
 
 log = logging.getLogger("servicekit.processes")
 STOP_TIMEOUT_SECONDS = 6.0
+_SIGNAL_CHECK_SECONDS = 1.0
 
 
 class Component(Protocol):
@@ -117,9 +116,10 @@ class Worker:
 
     def wait(self) -> None:
         """Block until the worker is told to stop, or one of its components has ended."""
-        while sys.platform == "win32" and not self._stop.is_set():  # There, Ctrl-C does not interrupt a wait for an event.
-            time.sleep(0.1)
-        self._stop.wait()
+        # Python runs signal handlers in the main thread, but a signal does not always interrupt that thread's wait: the operating
+        # system may deliver it to another thread, and Windows never interrupts it. The handler then runs after this timeout.
+        while not self._stop.is_set():
+            self._stop.wait(_SIGNAL_CHECK_SECONDS)
 
     def subscriptions(self) -> list[tuple[str, Sequence[str]]]:
         return [component.subscription() for component in self._components if isinstance(component, Subscribes)]
@@ -129,7 +129,8 @@ class Worker:
         return any(thread.is_alive() for thread in self._threads)
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
-        self._stop.set()
+        # The interrupted code may hold the event's lock, so setting the event in this thread could deadlock.
+        threading.Thread(target=self._stop.set, name="stop", daemon=True).start()
 
     def _run(self, component: Component) -> None:
         try:
