@@ -39,7 +39,7 @@ PEERS = {"bare": "a bare confluent-kafka loop", "quix": "Quix Streams"}
 # A write counts as applied when all groups have committed it, so they commit more often than by default.
 ENVIRONMENT = {"BOARD_COMMIT_INTERVAL_MS": "500"}
 WARM_UP_WRITES = 90
-IDLE_SECONDS = 10
+IDLE_SECONDS = 24  # An idle worker polls every 12 seconds, so each sample has the same number of polls.
 READ_SECONDS = 2
 # A round of the light load has this many short turns for each board, so that a slow minute of the machine affects both alike.
 LIGHT_TURNS = 4
@@ -152,6 +152,8 @@ def at_rest(side: LoadedBoard) -> Figures:
     cpu_before = side.cpu()
     time.sleep(IDLE_SECONDS)
     used = side.cpu() - cpu_before
+    cost_ms = {name: cpu * 1000 / IDLE_SECONDS for name, cpu in used.items()}
+    Terminal().say(f"  an idle second of {side.board.checkout.name}: {by_process(cost_ms)}")
     pids = process_trees(process["pid"] for process in side.board.processes().values())
     return {"idle CPU, % of a core": 100 * used.total() / IDLE_SECONDS, "memory, MB": sum(map(proportional_mb, pids))}
 
@@ -214,8 +216,17 @@ def _compile_bytecode(python: str, checkout: Path) -> None:
 
 
 def _compare(earlier: LoadedBoard, present: LoadedBoard, measurement: Callable[[LoadedBoard], Figures]) -> Figures:
+    return _with_ratios(measurement(earlier), measurement(present))
+
+
+def _compare_at_rest(earlier: LoadedBoard, present: LoadedBoard) -> Figures:
+    """Measure both boards in the same seconds. Idle boards do not disturb each other, and the machine's speed affects both."""
+    with ThreadPoolExecutor(2) as pool:
+        return _with_ratios(*pool.map(at_rest, (earlier, present)))
+
+
+def _with_ratios(before: Figures, now: Figures) -> Figures:
     """Return the present figures, and the ratio of each to the earlier one. A figure's name ends with a comma and its unit."""
-    before, now = measurement(earlier), measurement(present)
     for name, value in now.items():
         Terminal().say(f"{name}: {table.rounded(before[name])} at {RELEASE}, {table.rounded(value)} now")
     return now | {f"{name.rpartition(',')[0]}, x {RELEASE}": value / before[name] for name, value in now.items()}
@@ -239,7 +250,7 @@ def _measure_on(database: str, options: argparse.Namespace) -> Iterator[Figures]
         if database == "sqlite":
             yield from (compare(light_load) for _ in range(options.rounds * LIGHT_TURNS))
             time.sleep(IDLE_SECONDS)  # The processes poll more often for a while after their last work.
-            yield from (compare(at_rest) for _ in rounds)
+            yield from (_compare_at_rest(earlier, present) for _ in rounds)
         yield compare(seed)
 
 
