@@ -129,6 +129,8 @@ class Worker:
         return any(thread.is_alive() for thread in self._threads)
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
+        if self._stop.is_set():  # A second signal may arrive while Python exits, when it can start no thread.
+            return
         # The interrupted code may hold the event's lock, so setting the event in this thread could deadlock.
         threading.Thread(target=self._stop.set, name="stop", daemon=True).start()
 
