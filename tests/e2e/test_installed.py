@@ -152,7 +152,7 @@ def test_pip_installs_from_a_git_url(url: str, part: str, module: str, tmp_path:
 
 @pytest.mark.soak
 def test_uvx_and_pipx_provide_the_board_command(url: str, tmp_path: Path) -> None:
-    tools = install(tmp_path, "uv==0.13.15", "pipx==1.21.8").parent
+    tools = install(tmp_path, "uv", "pipx==1.21.8").parent
     places = {name: str(tmp_path / name) for name in ("UV_CACHE_DIR", "UV_TOOL_DIR", "PIPX_HOME", "PIPX_BIN_DIR", "PIPX_MAN_DIR")}
     uvx = run(tmp_path, tools / "uvx", "--python", sys.executable, "--from", url, "board", "drill", **places)
     assert "leader-dies" in uvx.stdout, uvx.stderr  # `board drill` lists the drills.
