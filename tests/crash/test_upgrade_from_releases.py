@@ -30,6 +30,7 @@ RELEASES = (
     "ac382efe",
     "f20dd711",
     "ca077edd",
+    "v1.3.0",
 )
 
 

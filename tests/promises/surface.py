@@ -41,6 +41,7 @@ RELEASES = (
     "ac382efe",
     "f20dd711",
     "ca077edd",
+    "v1.3.0",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (
