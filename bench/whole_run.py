@@ -22,7 +22,8 @@ from bench.report.table import OURS, Figures, Outcome, Outcomes, Results, Row
 DIRECTORY = document.ROOT / "dist" / "bench"
 SETUPS = {"one": (1, []), "three": (3, ["--brokers", "3"]), "hosts": (table.HOSTS, ["--hosts", "--megabytes", "200"])}
 # The options of the published results, where they differ from a command's defaults. No row needs the starts of `pages`.
-OPTIONS = {comparison: "--rounds 3 --seconds 4", pages: "--starts 0"}
+# On slow cores, the JIT compilers of three Kafka brokers need more than the default five minutes.
+OPTIONS = {comparison: "--rounds 3 --seconds 4 --jit-seconds 900", pages: "--starts 0"}
 # The options of `--trial`, for each command that has sizes.
 TRIAL = {
     comparison: "--rounds 1 --kills 1 --megabytes 20 --seconds 2 --warm-up 250 --jit-seconds 0",
