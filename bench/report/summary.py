@@ -93,7 +93,7 @@ WHOLE_BOARD = [
     ),
     *_lines(
         "A small server",
-        ("Memory that a small server must have free for it (MB)", LOWER, "smallest limit at which no process is killed, MB"),
+        ("Memory that a small server must have free for it (MB)", LOWER, "smallest limit at which everything works, MB"),
     ),
 ]
 # The peer and the rows under each heading of the page.

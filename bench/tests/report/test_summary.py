@@ -55,7 +55,7 @@ def test_value_of_django_machina_comes_from_its_own_row(real_manual: Manual) -> 
 
 def test_failed_or_missing_result_leaves_no_old_value_on_the_page(real_manual: Manual) -> None:
     real_manual.update_rows("Three brokers", [(READING[0], "failed", "2", "-", "", "")], FRIDAY)
-    real_manual.update_rows("A small server", [("smallest limit at which no process is killed, MB", "-", "-", "", "")], FRIDAY)
+    real_manual.update_rows("A small server", [("smallest limit at which everything works, MB", "-", "-", "", "")], FRIDAY)
     assert cells(real_manual, "Three brokers", "Reading") == ["higher", NOT_MEASURED, "2", "-", "-"]
     assert cells(real_manual, "The whole board", "small server") == ["lower", NOT_MEASURED]
 

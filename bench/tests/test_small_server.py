@@ -1,0 +1,36 @@
+"""A memory limit is too small if a request or a command fails under it, even though no process is killed."""
+
+from pathlib import Path
+from subprocess import CompletedProcess
+from unittest.mock import Mock
+
+import pytest
+
+from bench.board import small_server
+
+
+def use_board(monkeypatch, *, failed_requests=(), purge_status=0):
+    """Run the members' visit with one member, on a board whose purge ends with this status."""
+    member = Mock(sent=7, failures=list(failed_requests))
+    monkeypatch.setattr(small_server, "Member", lambda *_: member)
+    monkeypatch.setattr(small_server, "note", Mock())
+    for name, value in {"MEMBERS": 1, "USE_SECONDS": 0, "SETTLE_SECONDS": 0}.items():
+        monkeypatch.setattr(small_server, name, value)
+    board = Mock()
+    board.layout.data = Path("data")
+    board.run = lambda command, *_: CompletedProcess(command, purge_status if command == "purge" else 0, stderr="")
+    return small_server.use(board, Mock())
+
+
+def test_a_visit_without_failures_counts_its_requests(monkeypatch):
+    assert use_board(monkeypatch) == {"requests": 7}
+
+
+def test_a_failed_purge_rejects_the_limit(monkeypatch):
+    with pytest.raises(AssertionError, match="1 commands and 0 requests failed"):
+        use_board(monkeypatch, purge_status=1)
+
+
+def test_a_failed_request_rejects_the_limit(monkeypatch):
+    with pytest.raises(AssertionError, match="0 commands and 2 requests failed"):
+        use_board(monkeypatch, failed_requests=["_like: timed out", "_read: 503"])
