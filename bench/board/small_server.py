@@ -7,6 +7,7 @@ outside the group. They use the pages and forms as a browser without JavaScript 
 import os
 import random
 import re
+import subprocess
 import sys
 import tempfile
 import threading
@@ -225,7 +226,7 @@ def _measure_under(limit_mb: int) -> Figures:
             figures[MEMORY] = sum(map(proportional_mb, group.pids()))
             figures[IDLE] = idle_percent(group.pids())
             return {LIMIT: limit_mb} | figures | {"peak of anonymous memory, MB": max(group.peaks_mb)}
-        except (AssertionError, requests.RequestException) as error:
+        except (AssertionError, requests.RequestException, subprocess.TimeoutExpired) as error:
             raise AssertionError(f"{group.kills()} processes were killed for memory, and then: {error}") from error
         finally:
             board.down()

@@ -1,8 +1,9 @@
 """A memory limit is too small if a request or a command fails under it, even though no process is killed."""
 
+from contextlib import nullcontext
 from pathlib import Path
-from subprocess import CompletedProcess
-from unittest.mock import Mock
+from subprocess import CompletedProcess, TimeoutExpired
+from unittest.mock import MagicMock, Mock
 
 import pytest
 
@@ -34,3 +35,13 @@ def test_a_failed_purge_rejects_the_limit(monkeypatch):
 def test_a_failed_request_rejects_the_limit(monkeypatch):
     with pytest.raises(AssertionError, match="0 commands and 2 requests failed"):
         use_board(monkeypatch, failed_requests=["_like: timed out", "_read: 503"])
+
+
+@pytest.mark.parametrize("failure", [AssertionError("1 commands and 0 requests failed"), TimeoutExpired("purge", 300)])
+def test_the_limit_is_raised_after_a_failure(monkeypatch, failure):
+    group = Mock(kills=lambda: 0, pids=list, peaks_mb=[500])
+    monkeypatch.setattr(small_server, "memory_group", lambda _: nullcontext(group))
+    monkeypatch.setattr(small_server, "use", Mock(side_effect=[failure, {}]))
+    for name in ("ConfinedBoard", "uncache_libraries", "note", "idle_percent"):
+        monkeypatch.setattr(small_server, name, MagicMock())
+    assert small_server.measure(512)[small_server.LIMIT] == 576
