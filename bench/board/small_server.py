@@ -40,8 +40,9 @@ STEP_MB, STEPS_MAX = 64, 4
 # When the web service is killed, hundreds of requests fail for the same reason.
 FAILURES_SHOWN = 3
 LIMIT = "smallest limit at which everything works, MB"
+FAILED_REQUESTS, FAILED_COMMANDS = "failed requests", "failed commands"
 MEMORY, IDLE = "memory afterwards, MB", "idle CPU afterwards, % of a core"
-BOUNDS = {LIMIT: LIMIT_MB, MEMORY: 400, IDLE: 1.5}
+BOUNDS = {LIMIT: LIMIT_MB, FAILED_REQUESTS: 0, FAILED_COMMANDS: 0, MEMORY: 400, IDLE: 1.5}
 
 
 class ConfinedBoard(SmallClub):
@@ -160,11 +161,7 @@ def note(group: MemoryGroup, step: str) -> None:
 
 
 def use(board: EmbeddedBoard, group: MemoryGroup) -> Figures:
-    """Let the members use the board, while one uploads a photograph and then a backup and a purge run.
-
-    Raises AssertionError if a request or a command fails. Just below the memory that the board needs, the kernel may kill no
-    process, but leave so little page cache that the processes keep reading their code from disk, and time out (thrashing).
-    """
+    """Let the members use the board, while one uploads a photograph and then a backup and a purge run."""
     members, done, failures = [Member(board, number) for number in range(MEMBERS)], threading.Event(), []
 
     note(group, "the sign-ups")
@@ -188,10 +185,11 @@ def use(board: EmbeddedBoard, group: MemoryGroup) -> Figures:
     failed_requests = [failure for member in members for failure in member.failures]
     for failure in [*failures, *failed_requests[:FAILURES_SHOWN]]:
         Terminal().say(failure)
-    if failures or failed_requests:
-        raise AssertionError(f"{len(failures)} commands and {len(failed_requests)} requests failed")
+    if len(failed_requests) > FAILURES_SHOWN:
+        Terminal().say(f"{len(failed_requests)} requests failed in all")
     time.sleep(max(0.0, ended_at + SETTLE_SECONDS - time.monotonic()))
-    return {"requests": sum(member.sent for member in members)}
+    sent = sum(member.sent for member in members)
+    return {FAILED_REQUESTS: len(failed_requests), FAILED_COMMANDS: len(failures), "requests": sent}
 
 
 def idle_percent(pids: list[int]) -> float:
@@ -223,6 +221,10 @@ def _measure_under(limit_mb: int) -> Figures:
             note(group, "the seed")
             figures = use(board, group)
             assert not group.kills(), "the run ended"
+            # Just below the memory that the board needs, the kernel may kill no process, but leave so little page cache that
+            # the processes keep reading their code from disk, and time out (thrashing).
+            for failed in (FAILED_COMMANDS, FAILED_REQUESTS):
+                assert not figures[failed], f"{failed}: {figures[failed]}"
             figures[MEMORY] = sum(map(proportional_mb, group.pids()))
             figures[IDLE] = idle_percent(group.pids())
             return {LIMIT: limit_mb} | figures | {"peak of anonymous memory, MB": max(group.peaks_mb)}

@@ -9,6 +9,8 @@ import pytest
 
 from bench.board import small_server
 
+WITHOUT_FAILURES = {"failed requests": 0, "failed commands": 0, "requests": 7}
+
 
 def use_board(monkeypatch, *, failed_requests=(), purge_status=0):
     """Run the members' visit with one member, on a board whose purge ends with this status."""
@@ -24,24 +26,31 @@ def use_board(monkeypatch, *, failed_requests=(), purge_status=0):
 
 
 def test_a_visit_without_failures_counts_its_requests(monkeypatch):
-    assert use_board(monkeypatch) == {"requests": 7}
+    assert use_board(monkeypatch) == WITHOUT_FAILURES
 
 
-def test_a_failed_purge_rejects_the_limit(monkeypatch):
-    with pytest.raises(AssertionError, match="1 commands and 0 requests failed"):
-        use_board(monkeypatch, purge_status=1)
+def test_a_failed_purge_is_counted(monkeypatch):
+    assert use_board(monkeypatch, purge_status=1) == WITHOUT_FAILURES | {"failed commands": 1}
 
 
-def test_a_failed_request_rejects_the_limit(monkeypatch):
-    with pytest.raises(AssertionError, match="0 commands and 2 requests failed"):
-        use_board(monkeypatch, failed_requests=["_like: timed out", "_read: 503"])
+def test_failed_requests_are_counted(monkeypatch):
+    figures = use_board(monkeypatch, failed_requests=["_like: timed out", "_read: 503"])
+    assert figures == WITHOUT_FAILURES | {"failed requests": 2}
 
 
-@pytest.mark.parametrize("failure", [AssertionError("1 commands and 0 requests failed"), TimeoutExpired("purge", 300)])
+@pytest.mark.parametrize(
+    "failure",
+    [
+        WITHOUT_FAILURES | {"failed commands": 1},
+        WITHOUT_FAILURES | {"failed requests": 2},
+        AssertionError("the post has no picture"),
+        TimeoutExpired("purge", 300),
+    ],
+)
 def test_the_limit_is_raised_after_a_failure(monkeypatch, failure):
     group = Mock(kills=lambda: 0, pids=list, peaks_mb=[500])
     monkeypatch.setattr(small_server, "memory_group", lambda _: nullcontext(group))
-    monkeypatch.setattr(small_server, "use", Mock(side_effect=[failure, {}]))
+    monkeypatch.setattr(small_server, "use", Mock(side_effect=[failure, dict(WITHOUT_FAILURES)]))
     for name in ("ConfinedBoard", "uncache_libraries", "note", "idle_percent"):
         monkeypatch.setattr(small_server, name, MagicMock())
     assert small_server.measure(512)[small_server.LIMIT] == 576
