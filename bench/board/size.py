@@ -226,6 +226,8 @@ def sizes(board: PostgresqlBoard) -> Figures:
 
 def purge(board: PostgresqlBoard) -> Figures:
     """Delete a post and purge. The CPU time includes that of the idle board, and of the posts that are written meanwhile."""
+    # An access token expires after an hour, and building the board can take that long, so a new member writes from here on.
+    board.people.clear()
     board.made("article", "DELETE", f"articles/{board.post()['id']}")
     texts, delays, refused = count(board, "article") + count(board, "comment"), [], 0
     began, before = time.monotonic(), board.cpu()
