@@ -96,16 +96,23 @@ def measure(board: PostgresqlBoard, options: argparse.Namespace) -> Figures:
     bulk.multiply(board, math.ceil(options.posts / count(board, "article")), log)
     log(f"made in {board.cpu().total() + time.process_time() - before:.0f} s of CPU")
     figures = logged(sizes(board))
+    _replace_author(board)
     for name, cost in costs(board, requests, options.rounds, "large").items():
         figures |= logged({GROWTH.format(name): cost.total() / small[name].total(), f"{name}: CPU, ms": cost.total()})
         figures |= {f"{name}: CPU in {process}, ms": cost[process] for process in SHARES[name]}
     if options.only != "requests":
         bulk.fill_log(board, log)
         wait_for_consumers(board)
+        _replace_author(board)
         figures |= logged(purge(board) | sizes(board))
     if options.verify:
         subprocess.run(board.command("verify"), env=board.environment, check=True)
     return figures
+
+
+def _replace_author(board: PostgresqlBoard) -> None:
+    """Let a new member sign up for the next write, because an access token can expire during a step that takes an hour."""
+    board.people.clear()
 
 
 def logged(figures: Figures) -> Figures:
@@ -226,8 +233,6 @@ def sizes(board: PostgresqlBoard) -> Figures:
 
 def purge(board: PostgresqlBoard) -> Figures:
     """Delete a post and purge. The CPU time includes that of the idle board, and of the posts that are written meanwhile."""
-    # An access token expires after an hour, and building the board can take that long, so a new member writes from here on.
-    board.people.clear()
     board.made("article", "DELETE", f"articles/{board.post()['id']}")
     texts, delays, refused = count(board, "article") + count(board, "comment"), [], 0
     began, before = time.monotonic(), board.cpu()
