@@ -125,6 +125,8 @@ class JavaProducer:
         # Without them the tool gives up at the first change of a leader.
         config.write_text(f"enable.idempotence=true\nretries={2**31 - 1}\ndelivery.timeout.ms={int(END_SECONDS * 1000)}\n")
         arguments = ["--bootstrap-server", bootstrap_servers, "--topic", topic, "--throughput", str(per_second)]
+        # Keys spread the records over all partitions from the start. Without them, the producer stays with one for a while.
+        arguments += ["--repeating-keys", "100"]
         command = java([*PROGRAM_FLAGS, TOOLS["verifiable-producer"], *arguments, "--command-config", str(config)])
         self._output = directory / "java-producer.json"
         with self._output.open("w") as output:

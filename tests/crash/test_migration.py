@@ -93,7 +93,9 @@ def test_migration_to_apache_kafka_and_back_under_load_loses_nothing(
     java = JavaProducer(cluster.bootstrap_servers, JAVA_TOPIC, tmp_path, per_second)
     load.start()
     try:
-        wait_until(lambda: min(load.committed) > 0 and java.acknowledged, "all clients write, and the group commits")
+        wait_until(lambda: min(load.committed) > 0, "librdkafka writes, and the group commits")
+        # A change of leader can reorder a producer's first batches in a partition (KAFKA-15591; see docs/reliability.md).
+        wait_until(lambda: len(java.acknowledged) == PARTITIONS, "Java's producer has written to every partition")
         for node_id, kind, kill in at_random(either, random.Random(SEED), migrations) if migrations else there_and_back(either):
             began = time.monotonic()
             either.change(node_id, kind, kill=kill)
