@@ -21,6 +21,7 @@ import uuid
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
+from tinykraft_wire.record.batch import BatchHeader
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.slices import DiskSteps, Slices, Wait
@@ -104,6 +105,8 @@ class LogManager:
         self.on_unreadable: Callable[[Key], None] = lambda key: None
         self.on_opened: Callable[[Key, PartitionLog], None] = lambda key, opened: None
         self.on_torn: Callable[[Key], None] = lambda key: None
+        # `PartitionLog.on_unknown_producer` of all logs. It also gets the topic's name and id, and the partition.
+        self.on_unknown_producer: Callable[[str, uuid.UUID, int, BatchHeader], None] = lambda topic, topic_id, index, header: None
         # The node starts the reserve. `on_full` is called repeatedly while the disk is full.
         self.reserve = DiskReserve(storage, clock, directory, stored_bytes=self._stored_bytes, on_full=self._free_space)
         self.on_full: Callable[[], None] = lambda: None
@@ -252,6 +255,7 @@ class LogManager:
             loaded=loaded,
         )
         opened.reserve = self.reserve
+        opened.on_unknown_producer = lambda header: self.on_unknown_producer(topic, topic_id, partition, header)
         opened.is_internal, opened.is_essential = topic.startswith(INTERNAL_PREFIX), topic == METADATA_TOPIC
         opened.first_dirty_offset = min(max(self._first_dirty.get(key, 0), opened.log_start_offset), opened.log_end_offset)
         self._unopened.discard(key)

@@ -2,8 +2,8 @@
 
 For each producer it keeps the epoch and the last five batches. A retry of one of those gets its original offsets, and a gap in
 the sequence numbers is refused. An unknown producer may start at any sequence number that `verification` allows, since its state
-may have expired. A marker with a stale producer or coordinator epoch is refused. A producer with an open transaction never
-expires.
+may have expired; `server.producing.refusals` keeps it from overtaking a batch that was refused. A marker with a stale producer or
+coordinator epoch is refused. A producer with an open transaction never expires.
 
 Entries are copy-on-write, so a `Checkpoint` of all producers is only a shallow copy of a dictionary. `transactions` tracks the
 last stable offset, and `verification` guards a transaction's first write. This corresponds to Kafka's ``ProducerStateManager``,

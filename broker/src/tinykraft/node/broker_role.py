@@ -137,6 +137,7 @@ class BrokerRole:
             fetch_sessions=FetchSessions(config.max_incremental_fetch_session_cache_slots, node.randomness),
         )
         services.peers, services.make_persister = self.peers, self._make_persister
+        self._logs.on_unknown_producer = services.refused_batches.check_unknown_producer
         for follow in (replicas.apply, self._follow_coordinators, self._follow_brokers, self._follow_leaders):
             self._metadata.subscribe(follow)
         self._metadata.subscribe(services.lately_fenced.follow)

@@ -155,7 +155,7 @@ class BrokerServices(NodeServices):
     creating: dict[str, None] = field(default_factory=dict)  # the set of topics that are being created automatically
     # Topics whose automatic creation failed, and for which that is already logged.
     refused: dict[str, None] = field(default_factory=dict)
-    refused_batches: Refusals = field(default_factory=Refusals)  # recent transient errors of idempotent producers
+    refused_batches: Refusals = field(default_factory=Refusals)  # the batches that idempotent producers must resend
     authorizer: Authorizer = field(default_factory=Authorizer)
     # The total throttle time since the start, by the name of the quota.
     throttled_ms: dict[str, int] = field(default_factory=lambda: {PRODUCER_BYTE_RATE: 0, CONSUMER_BYTE_RATE: 0})

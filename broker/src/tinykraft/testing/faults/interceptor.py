@@ -91,6 +91,7 @@ class _Call:
         if rule is None:
             return self._handle()
         if rule.action == DISCONNECT_BEFORE or (rule.action == FAIL and self._is_unanswered):
+            self._record_refused(self._request, ErrorCode.NETWORK_EXCEPTION)
             raise CloseConnection(REASON)
         if rule.action == FAIL:
             return self._fail(rule)
@@ -170,6 +171,7 @@ class _Call:
                 setattr(self._request, array, other_topics)
                 has_other_topics |= bool(other_topics)
         refusal = error_response(failing_part, self._context.api_version, ErrorCode(rule.argument))
+        self._record_refused(failing_part, ErrorCode(rule.argument))
         needs_handler = has_other_topics or self._api.key == ApiKey.METADATA  # A Metadata response must still list the brokers.
         if getattr(refusal, "error_code", 0) or not needs_handler:  # A top-level error fails the whole request.
             return refusal
@@ -181,6 +183,12 @@ class _Call:
 
         self._context.respond = respond
         return self._handle()
+
+    def _record_refused(self, request: Any, code: ErrorCode) -> None:
+        """Record the batches of a failed Produce request, as its handler would, so that later batches do not overtake them."""
+        for topic in request.topic_data if self._api.key == ApiKey.PRODUCE else ():
+            for data in topic.partition_data:
+                self._broker.refused_batches.record(self._name_of(topic) or topic.topic_id, data.index, data.records or b"", code)
 
     def _delay(self, response: Response, rule: Rule, until_ms: int) -> None:
         """Send the response at `until_ms`, or earlier if polling finds that the test has cleared the rule."""
