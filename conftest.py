@@ -12,7 +12,7 @@ import simulation
 
 # A failed assertion in a helper of these suites shows its values, as one in a test does.
 pytest.register_assert_rewrite(
-    "browser", "compose", "conformance", "crash", "e2e", "kubernetes", "model", "promises", "system", "windows"
+    "browser", "compose", "conformance", "crash", "delivery", "e2e", "kubernetes", "model", "promises", "system", "windows"
 )
 
 # Hypothesis and tracebacks keep the Kafka clients of finished tests alive.

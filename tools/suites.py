@@ -117,6 +117,7 @@ SUITES = (
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("model", "end to end", "tests/model", FULL),
     Suite("conformance", "conformance", "tests/conformance", FULL),
+    Suite("delivery", "delivery", "tests/delivery", FULL),
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("web", "services", "services/web", without=WEB_PAGES),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),

@@ -35,7 +35,7 @@ jobs:
           - unit services
           - e2e model
           - browser compose
-          - crash conformance simulation promises fuzz windows kubernetes system hosts year python
+          - crash delivery conformance simulation promises fuzz windows kubernetes system hosts year python
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
