@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import AcknowledgeType, Message, Producer, ShareConsumer
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 from peers.apache_kafka import tool
 from peers.java import compiled, run_program
 from tinykraft.testing import Cluster
@@ -79,6 +79,34 @@ def test_several_librdkafka_consumers_share_one_partition(make_queue: MakeQueue)
         ]
         for member in members:
             commit(member)
+
+
+def test_a_group_that_starts_at_the_end_reads_an_added_partition(make_queue: MakeQueue) -> None:
+    queue = make_queue(auto_offset_reset="latest").produce(1)
+    servers, read = {"bootstrap.servers": queue.target.bootstrap_servers}, set()
+    admin = AdminClient(servers)
+
+    def write(value: bytes, partition: int) -> None:
+        producer = Producer(servers)  # A new producer knows the added partition at once.
+        producer.produce(queue.topic, value, partition=partition)
+        assert producer.flush(TIMEOUT_SECONDS) == 0
+
+    def write_until_read(value: bytes, partition: int) -> None:
+        def is_read() -> bool:
+            write(value, partition)
+            read.update(message.value() for message in member.poll(0.1))
+            return value in read
+
+        with consumer(queue.target.bootstrap_servers, queue.group, queue.topic, "implicit") as member:
+            wait_until(is_read, f"{value!r} to be read")
+
+    write_until_read(b"before", 0)
+    admin.create_partitions([NewPartitions(queue.topic, 2)])[queue.topic].result(TIMEOUT_SECONDS)
+    wait_until(lambda: 1 in admin.list_topics(queue.topic, TIMEOUT_SECONDS).topics[queue.topic].partitions, "the partition")
+    write(b"first", 1)
+    write_until_read(b"later", 1)
+    first = {b"first"} if queue.target.name == "ours" else set()  # A known difference; see docs/broker.md.
+    assert read == {b"before", b"later"} | first
 
 
 @pytest.mark.usefixtures("kafka_jars")

@@ -22,6 +22,11 @@ from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused
 from tinykraft_celery.kafka import groups
 from tinykraft_celery.kafka.member import LEAVE
 from tinykraft_celery.topics import DUE
+from tinykraft_wire.protocol.messages.create_partitions import (
+    CreatePartitionsRequest,
+    CreatePartitionsResponse,
+    CreatePartitionsTopic,
+)
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from waiting import wait_until
 
@@ -161,6 +166,25 @@ def test_busy_consumer_does_not_block_tasks_in_any_partition(project):
     for number in range(20):
         project.send("work", number)
     assert sorted(project.consume().finish(20)) == list(range(20))
+
+
+def test_tasks_in_an_added_partition_are_not_skipped(ours, make_project):
+    """This holds even if an administrator has undone the transport's `earliest` while the worker runs."""
+    project = make_project(ours.bootstrap_servers)
+    consumer = project.consume()
+    project.send("work", "before")
+    assert consumer.finish(1) == ["before"]
+    project.set_group(share_auto_offset_reset="latest")
+    grown = CreatePartitionsTopic(name=project.queue.topics.waiting[0].name, count=2, assignments=None)
+    project.cluster.ask_any(CreatePartitionsRequest(topics=[grown], timeout_ms=30_000), CreatePartitionsResponse)
+    # A sender with another URL does not share the cached metadata, so it knows the partition at once.
+    sender = make_project(ours.bootstrap_servers, namespace=project.namespace, send_timeout=100)
+    wait_until(lambda: len(sender.cluster.metadata(grown.name).topics[0].partitions) == 2, "the partition")
+    for number in range(20):
+        sender.send("work", number)
+    placement = sender.cluster.place(sender.queue.topics.waiting[0])
+    assert groups.progress_of(sender.cluster, placement)[1].end > 0
+    assert sorted(consumer.finish(20)) == list(range(20))
 
 
 def test_acls_from_the_manual_suffice_over_tls_with_scram(start_brokers, make_project, capsys):

@@ -117,6 +117,11 @@ class StatePersister:
         }
         self._submit_all(InitializeShareGroupStateRequest, group_id, given, partial(_only_codes, done))
 
+    def start_at_zero(self, group_id: str, state_epoch: int, partitions: Collection[TopicPartition], done: OnCodes) -> None:
+        """Give these states the start offset 0, unless they have one: a write never lowers it."""
+        given = dict.fromkeys(partitions, ShareState(state_epoch, UNSET, 0, 0, ()))
+        self._submit_all(WriteShareGroupStateRequest, group_id, given, partial(_only_codes, done))
+
     def delete(self, group_id: str, partitions: Collection[TopicPartition], done: OnCodes) -> None:
         self._submit_all(DeleteShareGroupStateRequest, group_id, dict.fromkeys(partitions, NO_STATE), partial(_only_codes, done))
 

@@ -17,12 +17,17 @@ from typing import Any
 import pytest
 from tinykraft.group.share.heartbeat import JOIN_WAIT_MS, WAITING_INTERVAL_MS
 from tinykraft.server.handler_support import share_admin
-from tinykraft.share.ports import SharePartitionKey
+from tinykraft.share.ports import UNSET, SharePartitionKey, ShareState
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages import alter_share_group_offsets as alter
 from tinykraft_wire.protocol.messages import describe_share_group_offsets as describe
+from tinykraft_wire.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from tinykraft_wire.protocol.messages.delete_groups import DeleteGroupsRequest
-from tinykraft_wire.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest
+from tinykraft_wire.protocol.messages.delete_share_group_offsets import (
+    DeleteShareGroupOffsetsRequest,
+    DeleteShareGroupOffsetsRequestTopic,
+)
+from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tinykraft_wire.protocol.messages.share_group_describe import ShareGroupDescribeRequest
 from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
@@ -161,6 +166,84 @@ def test_a_new_coordinator_finishes_the_initialization(node: Node) -> None:
     release()
     assert codes(waiting.answers) == ["NOT_COORDINATOR"]
     assert starts(node) == [5, -1]
+
+
+def grow(node: Node, count: int) -> None:
+    """Add partitions to "t" until it has `count`."""
+    topics = [CreatePartitionsTopic(name="t", count=count, assignments=None)]
+    assert codes(node.ask(CreatePartitionsRequest(topics=topics, timeout_ms=1000)).results) == ["NONE"]
+    node.until(lambda: len(node.services.metadata.image.topics["t"].partitions) == count)
+
+
+@pytest.mark.parametrize("is_empty", [False, True])
+def test_added_partitions_start_at_zero(node: Node, is_empty: bool) -> None:
+    node.ask(beat())
+    for count in (3, 5):
+        if is_empty:
+            node.ask(beat("a", -1))
+            reload(node)
+        grow(node, count)
+        node.ask(beat())
+    assert starts(node) == [-1, -1, 0, 0, 0]
+
+
+@pytest.mark.parametrize("operation", ["initialize", "start_at_zero"])
+@pytest.mark.parametrize("failover", [False, True])
+def test_an_added_partition_starts_at_zero_after_a_failed_attempt(node: Node, operation: str, failover: bool) -> None:
+    node.ask(beat())
+    grow(node, 3)
+    release = hold(node, operation)
+    node.ask(beat())
+    if failover:
+        reload(node)
+    release(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+    node.pass_time(1000)
+    assert (assigned(node.ask(beat())), starts(node)) == ([0, 1, 2], [-1, -1, 0])
+
+
+def test_only_a_partition_added_during_the_first_initialization_starts_at_zero(node: Node) -> None:
+    hold(node, "initialize")
+    node.ask(beat())
+    grow(node, 3)
+    reload(node)
+    node.ask(beat())
+    assert starts(node) == [-1, -1, 0]
+
+
+def test_partitions_that_a_reset_leaves_out_do_not_count_as_added(node: Node) -> None:
+    node.ask(set_start_offset(5))
+    grow(node, 3)
+    reload(node)
+    node.ask(beat())
+    assert starts(node) == [5, -1, 0]
+
+
+@pytest.mark.parametrize("deleted", ["offsets", "topic"])
+def test_a_topic_that_the_group_has_forgotten_has_no_added_partitions(node: Node, deleted: str) -> None:
+    node.ask(beat())
+    node.ask(beat("a", -1))
+    grow(node, 3)
+    if deleted == "offsets":
+        node.ask(DeleteShareGroupOffsetsRequest(group_id="g", topics=[DeleteShareGroupOffsetsRequestTopic(topic_name="t")]))
+    else:
+        node.ask(DeleteTopicsRequest(topic_names=["t"], timeout_ms=1000), 5)
+        node.topic("t", 3)
+    node.ask(beat())
+    assert starts(node) == [-1, -1, -1]
+
+
+@pytest.mark.parametrize("operation", ["initialize", "start_at_zero"])
+def test_a_former_coordinator_cannot_undo_progress_in_an_added_partition(node: Node, operation: str) -> None:
+    node.ask(beat())
+    grow(node, 3)
+    release = hold(node, operation)
+    node.ask(beat())
+    reload(node)
+    node.ask(beat())
+    key = SharePartitionKey("g", node.topic_id("t"), 2)
+    node.services.persister.write(key, ShareState(UNSET, 0, 7, 0, ()), lambda code: None)
+    release()
+    assert starts(node) == [-1, -1, 7]
 
 
 def test_a_new_coordinator_knows_the_members_and_ends_their_sessions(node: Node) -> None:

@@ -141,6 +141,8 @@ def test_a_topic_that_grows_is_initialized_and_assigned_and_then_nothing_is_writ
     response = scene.beat("a", epoch)
     assert (response.member_epoch, response.heartbeat_interval_ms) == (epoch + 1, 5000)
     scene.respond("initialize")
+    assert scene.beat("a", epoch + 1).assignment is None, "the partition is assigned before it has its start offset"
+    scene.respond("start_at_zero")
     assert partitions(scene.beat("a", epoch + 1), U) == {0, 1, 2}
     assert [scene.beat("a", epoch + 2).member_epoch for _ in range(2)] == [epoch + 2] * 2
 
@@ -153,6 +155,6 @@ def test_topic_stays_marked_as_deleting_until_its_states_are_gone() -> None:
         scene.respond("delete", code)
         assert scene.group.partitions == ({}, {T: {0, 1, 2, 3}}, deleting)
     scene.shares.alter_offsets("g", {(T, 0): 5, (U, 0): 5}, done)
-    assert scene.group.partitions.initializing == {U: {0}}
+    assert scene.group.partitions.initializing == {U: {0, 1}}
     scene.respond("initialize", FENCED)
     done.assert_called_with(NONE, {(T, 0): FENCED, (U, 0): NONE})

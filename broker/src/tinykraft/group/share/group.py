@@ -38,15 +38,20 @@ class ShareMember(ModernMember):
 
 
 class StatePartitions(NamedTuple):
-    """The partitions that have a share state. Creations and deletions are recorded here first, so that no state is orphaned."""
+    """The partitions that have a share state. A topic is recorded here before its states change, so that none is orphaned."""
 
-    initializing: Assignment
+    initializing: Assignment  # The partitions that a topic had when the group first used it, until they have a state.
     initialized: Assignment  # Only these are assigned to members.
     deleting: frozenset[UUID]  # Topic ids.
 
     @property
     def topics(self) -> frozenset[UUID]:
         return self.deleting.union(self.initializing, self.initialized)
+
+    def is_added(self, topic_id: UUID, index: int) -> bool:
+        """Return whether a partition has no state yet, and was added to its topic after the group first used that topic."""
+        listed = [topics[topic_id] for topics in (self.initializing, self.initialized) if topic_id in topics]
+        return bool(listed) and not any(index in indexes for indexes in listed)
 
 
 class ShareGroup(ModernGroup[ShareMember]):

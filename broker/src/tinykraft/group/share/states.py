@@ -38,6 +38,11 @@ class SharePersister(Protocol):
         self, group_id: str, state_epoch: int, start_offsets: Mapping[Partition, int], done: Callable[[Codes], None]
     ) -> None: ...
 
+    def start_at_zero(
+        self, group_id: str, state_epoch: int, partitions: Collection[Partition], done: Callable[[Codes], None]
+    ) -> None:
+        """Give these states the start offset 0, unless they have one."""
+
     def delete(self, group_id: str, partitions: Collection[Partition], done: Callable[[Codes], None]) -> None: ...
 
     def find_missing(self, group_id: str, partitions: Collection[Partition], done: Callable[[Codes], None]) -> None:
@@ -51,10 +56,24 @@ class States:
         self._persister = persister
 
     def initialize(self, group: ShareGroup, start_offsets: Mapping[Partition, int], done: OnOutcome) -> None:
-        """Give these partitions a fresh state, whose epoch is the group's."""
+        """Give these partitions a fresh state, whose epoch is the group's.
+
+        With `NO_START`, a partition that was added to one of the group's topics starts at 0, because `latest` would skip the
+        records that it gets before its first fetch (KAFKA-20742).
+        """
         initializing, initialized, deleting = group.partitions
-        new = [(topic, index) for topic, index in start_offsets if index not in initialized.get(topic, ())]
-        intended = StatePartitions(_with(initializing, new), initialized, deleting - {topic for topic, _ in start_offsets})
+        topic_ids, epoch = {topic for topic, _ in start_offsets}, group.epoch
+        # All partitions of a new topic are recorded, and added ones are not, so a retry can tell them apart after a failover.
+        original = self._partitions_of(topic_ids.difference(initializing, initialized))
+        intended = StatePartitions(_with(initializing, original), initialized, deleting - topic_ids)
+        added = [partition for partition, start in start_offsets.items() if start == NO_START and intended.is_added(*partition)]
+
+        def on_created(codes: Codes) -> None:
+            # This is a separate write, because a delayed initialization with the offset 0 would undo the group's progress.
+            if ready := [partition for partition in added if codes[partition] is ErrorCode.NONE]:
+                self._persister().start_at_zero(group.group_id, epoch, ready, lambda more: on_response(codes | more))
+            else:
+                on_response(codes)
 
         def on_response(codes: Codes) -> None:
             for partition, code in codes.items():
@@ -65,7 +84,7 @@ class States:
             now = StatePartitions(_without(intended.initializing, created), _with(initialized, created), intended.deleting)
             self._note(group, now, lambda code: done(code, codes))
 
-        ask = partial(self._persister().initialize, group.group_id, group.epoch, start_offsets, on_response)
+        ask = partial(self._persister().initialize, group.group_id, epoch, start_offsets, on_created)
         self._note(group, intended, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
 
     def delete(self, group: ShareGroup, topic_ids: frozenset[UUID], done: OnOutcome) -> None:
@@ -74,8 +93,6 @@ class States:
             {key: topics[key] for key in topics if key not in topic_ids} for topics in group.partitions[:2]
         )
         intended = StatePartitions(initializing, initialized, group.partitions.deleting | topic_ids)
-        topics = [topic for topic_id in sorted(topic_ids) if (topic := self._image().topic_by_id(topic_id)) is not None]
-        partitions = [(topic.topic_id, index) for topic in topics for index in sorted(topic.partitions)]
 
         def on_response(all_codes: Codes) -> None:
             # The states of a deleted topic are deleted with it.
@@ -87,7 +104,7 @@ class States:
                 group, intended._replace(deleting=intended.deleting - (topic_ids - failed)), lambda code: done(code, codes)
             )
 
-        ask = partial(self._persister().delete, group.group_id, partitions, on_response)
+        ask = partial(self._persister().delete, group.group_id, self._partitions_of(topic_ids), on_response)
         self._note(group, intended, lambda code: ask() if code is ErrorCode.NONE else done(code, {}))
 
     def restore(self, group: ShareGroup) -> None:
@@ -113,6 +130,10 @@ class States:
                 self._journal.after(RESTORE_RETRY_MS, partial(self.restore, group))
 
         self._persister().find_missing(group.group_id, initialized(), found)
+
+    def _partitions_of(self, topic_ids: Iterable[UUID]) -> list[Partition]:
+        topics = [topic for topic_id in sorted(topic_ids) if (topic := self._image().topic_by_id(topic_id)) is not None]
+        return [(topic.topic_id, index) for topic in topics for index in sorted(topic.partitions)]
 
     def _note(self, group: ShareGroup, partitions: StatePartitions, done: Done) -> None:
         """Store the group's new list of partitions, if it has changed, and call `done` once the list is committed."""
