@@ -12,9 +12,10 @@ import pytest
 from confluent_kafka import Consumer, ConsumerGroupType, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 from peers.java import compiled, run_program
+from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
-from .conftest import Target
+from .conftest import OVERRIDES, Target
 
 TIMEOUT_SECONDS = 60
 PARTITIONS = 6
@@ -140,6 +141,23 @@ def test_a_static_member_comes_back_to_its_partitions(readers: Readers) -> None:
     readers.start("static", static)
     readers.settle()
     assert (readers.owners, readers.revoked["other"]) == (before, revoked)
+
+
+def test_a_static_member_whose_join_response_is_lost_gets_its_partitions() -> None:
+    """This runs only on our broker, because Apache Kafka 4.3.1 refuses the repeated join (docs/broker.md)."""
+    with BrokerProcess(OVERRIDES) as broker, broker.faults() as faults:
+        readers = Readers(Target("ours", broker.bootstrap_servers), "jobs")
+        readers.admin.create_topics([NewTopic("jobs", PARTITIONS, 1)])["jobs"].result(TIMEOUT_SECONDS)
+        readers.start("other", MODERN)
+        readers.settle()  # The coordinator has loaded, so it accepts the join whose response is lost.
+        readers.stop("other")
+        lost = faults.disconnect("ConsumerGroupHeartbeat", "after", group=readers.group)
+        readers.start("static", MODERN | {"group.instance.id": "one"})
+        try:
+            readers.settle()
+        finally:
+            readers.stop("static")
+        assert lost.hits == 1
 
 
 def test_pattern_subscription_follows_created_and_deleted_topics(readers: Readers) -> None:

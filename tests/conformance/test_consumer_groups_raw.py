@@ -147,6 +147,25 @@ def test_a_static_member_keeps_its_partitions_while_it_is_away(group: Group) -> 
     assert (error(removed.members[0]), group.listed()) == ("NONE", ("consumer", "Empty"))
 
 
+def test_a_static_member_repeats_its_join(group: Group) -> None:
+    member = group.modern("one")
+    lost, repeated = member.join(), member.join()
+    if group.target.name == "ours":  # A known difference; see docs/broker.md.
+        assert repeated == lost
+    else:
+        assert error(repeated) == "UNRELEASED_INSTANCE_ID"
+
+
+def test_a_static_member_returns_with_another_assignor(group: Group) -> None:
+    epochs = []
+    for assignor in ("uniform", "range", None):
+        member = group.modern("one")
+        epochs.append(member.join(server_assignor=assignor).member_epoch)
+        member.beat(member_epoch=-2)
+    assert group.describe().assignor_name == "range"  # A member that names none keeps its predecessor's.
+    assert epochs == ([2, 3, 3] if group.target.name == "ours" else [2, 2, 2])  # A known difference; see docs/broker.md.
+
+
 def test_a_commit_is_stale_only_for_partitions_that_have_moved(group: Group) -> None:
     first, second = pair(group)
     epoch, kept, moved = first.generation, min(first.assigned), min(second.assigned)

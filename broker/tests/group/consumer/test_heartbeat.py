@@ -214,7 +214,7 @@ def test_static_member_rejoins_without_a_rebalance_even_in_a_full_group() -> Non
     kept, _ = scene.pair(instance_id="i")
     assert error(scene.join("c")) == "GROUP_MAX_SIZE_REACHED"
     assert error(scene.join("a2", instance_id="i")) == "UNRELEASED_INSTANCE_ID"
-    assert error(scene.join("a", instance_id="i")) == "UNRELEASED_INSTANCE_ID"
+    assert partitions(scene.join("a", instance_id="i")) == kept
     assert scene.beat("a", -2, instance_id="i").member_epoch == -2
     assert error(scene.join("b", instance_id="i")) == "INVALID_REQUEST"
     scene.wait(SESSION_MS - 1)
@@ -225,6 +225,44 @@ def test_static_member_rejoins_without_a_rebalance_even_in_a_full_group() -> Non
     assert (scene.group.epoch, scene.group.state) == (3, "Stable")
     assert error(scene.beat("a", 3, instance_id="i")) == "FENCED_INSTANCE_ID"
     assert scene.beat("b", 3, instance_id="j").error_message == "Instance id j is unknown."
+
+
+@pytest.mark.parametrize("failover", [False, True])
+def test_static_member_that_repeats_its_join_gets_its_place(scene: Scene, failover: bool) -> None:
+    for member_id in ("first", "successor"):
+        lost = scene.join(member_id, instance_id="i")
+        if failover:
+            scene.load()
+        assert (scene.join(member_id, instance_id="i"), partitions(lost)) == (lost, ALL)
+        assert error(scene.join("other", instance_id="i")) == "UNRELEASED_INSTANCE_ID"
+        scene.beat(member_id, -2, instance_id="i")
+
+
+def test_fenced_static_member_rejoins_and_releases_what_it_was_revoking(scene: Scene) -> None:
+    scene.join("a", instance_id="i")
+    scene.join("b")
+    kept = partitions(scene.beat("a", 2, instance_id="i"))
+    assert error(scene.beat("a", 9, instance_id="i")) == "FENCED_MEMBER_EPOCH"
+    assert partitions(scene.join("a", instance_id="i")) == kept
+    assert (partitions(scene.beat("b", 3)), scene.group.state) == (ALL - kept, "Stable")
+
+
+def test_static_members_that_return_with_another_assignor_are_assigned_anew_once_they_are_the_majority(scene: Scene) -> None:
+    topics = {"subscribed_topic_names": ["t", "u"]}
+    for name in "cba":
+        scene.join(name, instance_id=name, server_assignor="uniform", **topics)
+    epochs = []
+    for name in "abc":
+        scene.beat(name, -2, instance_id=name)
+        scene.join(f"{name}2", instance_id=name, server_assignor="range", **topics)
+        epochs.append(scene.group.assignment_epoch)
+    assert epochs == [4, 5, 5]
+    assert scene.group.targets == {"a2": {T: {0, 1}, U: {0}}, "b2": {T: {2}, U: {1}}, "c2": {T: {3}}}
+
+
+def test_naming_the_default_assignor_causes_no_rebalance(scene: Scene) -> None:
+    scene.join("a")
+    assert [scene.beat("a", 2, server_assignor=name).member_epoch for name in ("uniform", "range")] == [2, 3]
 
 
 def test_static_member_that_does_not_return_is_removed_after_its_session(scene: Scene) -> None:

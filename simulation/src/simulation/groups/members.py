@@ -233,6 +233,8 @@ class ConsumerMember(Member):
             self.is_unsure = True
         elif response.error_code == ErrorCode.GROUP_ID_NOT_FOUND and self.generation == JOIN_EPOCH:
             raise broken(f"{self.name} cannot join: {response.error_message}")
+        elif response.error_code == ErrorCode.UNRELEASED_INSTANCE_ID and f"owned by {self.member_id} " in response.error_message:
+            raise broken(f"{self.name} is refused because of its own instance id")
         elif self.must_join_again(error_of(response.error_code)):
             self.belief.let_go()
             self.generation, self.assigned, self.is_unsure = JOIN_EPOCH, set(), True

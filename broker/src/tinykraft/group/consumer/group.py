@@ -88,9 +88,13 @@ class ConsumerGroup(ModernGroup[ConsumerMember]):
     def static_member(self, instance_id: str | None) -> ConsumerMember | None:
         return self.members[self.static_members[instance_id]] if instance_id in self.static_members else None
 
-    def preferred_assignor(self, offered: Collection[str]) -> str:
-        """Return the assignor that most members ask for. On a tie, or if none asks, the first of those `offered` wins."""
-        votes = Counter(member.server_assignor for member in self.members.values())
+    def preferred_assignor(self, offered: Collection[str], updated: ConsumerMember | None = None) -> str:
+        """Return the assignor that most members ask for. On a tie, or if none asks, the first of those `offered` wins.
+
+        With `updated`, return the assignor that wins once this new or changed member is stored.
+        """
+        members = self.members if updated is None else self.members | {updated.member_id: updated}
+        votes = Counter(member.server_assignor for member in members.values())
         return max(offered, key=lambda name: votes[name])
 
     @property

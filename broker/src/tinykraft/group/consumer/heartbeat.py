@@ -150,7 +150,8 @@ class Heartbeats:
             return group.members.get(member_id) or ConsumerMember(member_id)
         if static.epoch == AWAY_EPOCH or static.is_classic:
             return self._consumers.replace_static(group, static, member_id)
-        # As in Kafka, this also refuses the member itself, if it was fenced or the response to its join was lost.
+        if static.member_id == member_id:  # The same process rejoins, because it was fenced or lost the response to its join.
+            return static
         reason = f"cannot join the group because the instance id is owned by {static.member_id} member."
         raise KafkaError(
             ErrorCode.UNRELEASED_INSTANCE_ID, f"Static member {member_id} with instance id {static.instance_id} {reason}"

@@ -156,10 +156,17 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
         """Write a member's subscription. A new pattern raises the group epoch only later, when it has been matched."""
         regex = new.subscribed_topic_regex
         regex_topics_changed = regex != old.subscribed_topic_regex and (not regex or regex in group.resolved_regexes)
+        topics_changed = regex_topics_changed or new.subscribed_topic_names != old.subscribed_topic_names
         is_new = new.member_id not in group.members
-        self.update_member(group, new, new_epoch=regex_topics_changed or new.subscribed_topic_names != old.subscribed_topic_names)
+        self.update_member(group, new, new_epoch=topics_changed or self._changes_assignor(group, old, new))
         if is_new:
             log.info("member %r joined group %r in epoch %d", new.member_id, group.group_id, group.epoch)
+
+    def _changes_assignor(self, group: ConsumerGroup, old: ConsumerMember, new: ConsumerMember) -> bool:
+        """Return whether the member's vote gives the group another assignor, which needs a new assignment (KAFKA-20434)."""
+        if new.server_assignor == old.server_assignor:
+            return False
+        return group.preferred_assignor(self.assignors, new) != group.preferred_assignor(self.assignors)
 
     def reconcile(self, group: ConsumerGroup, member: ConsumerMember, owned: Owned, *, resubscribed: bool) -> ConsumerMember:
         """Move the member one step towards its target, store any change, and return the resulting member."""
