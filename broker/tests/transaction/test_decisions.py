@@ -75,8 +75,19 @@ def test_producer_can_continue_after_a_transaction_timeout_only_at_level_2(level
     stage = at(State.ONGOING, level=level)
     stage.run(TIMEOUT_MS + 10_000)
     stage.write_markers()
-    assert errors(stage.end(Producer(7, 5), 0) + stage.end(Producer(7, 5), 2)) == [FENCED, WRONG_STATE]
+    assert errors(stage.end(Producer(7, 5), 0) + stage.end(Producer(7, 5), 2)) == [FENCED, FENCED]
     assert errors(stage.init(Producer(7, 5))) == [answer]
+
+
+@pytest.mark.parametrize(("epoch", "successor"), [(5, (7, 6)), (32766, (100, 0))])
+def test_a_commit_after_the_timeout_is_fenced_and_an_abort_succeeds(epoch: int, successor: tuple[int, int]) -> None:
+    stage, late = at(State.ONGOING, epoch), Producer(7, epoch)
+    stage.run(TIMEOUT_MS + 10_000)
+    during_the_abort = stage.end(late, 2)
+    stage.write_markers()
+    stage.elect()
+    assert errors(during_the_abort + stage.end(late, 2)) == [FENCED] * 2
+    assert stage.end(late, 2, commit=False) == assigned(*successor)
 
 
 def test_partitions_are_added_once_and_verified() -> None:
@@ -115,7 +126,7 @@ def test_version_0_ends_only_an_open_transaction(state: State, abort: str, commi
         # The outcomes are for: abort in epoch 4 (a retry), abort in epoch 5, commit in 4, commit in 5. A number is the new epoch.
         (State.EMPTY, [FENCED, 6, FENCED, WRONG_STATE]),
         (State.ONGOING, [FENCED, 6, FENCED, 6]),
-        (State.COMPLETE_ABORT, [5, 6, WRONG_STATE, WRONG_STATE]),
+        (State.COMPLETE_ABORT, [5, 6, FENCED, WRONG_STATE]),
         (State.COMPLETE_COMMIT, [WRONG_STATE, 6, 5, WRONG_STATE]),
     ],
 )

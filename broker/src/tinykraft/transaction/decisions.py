@@ -135,7 +135,9 @@ def end_in_version_2(situation: Situation, producer: Producer, *, commit: bool) 
     """Decide EndTxn where each transaction has its own epoch. A producer may always abort, even if none has begun."""
     current = situation.settled()
     if is_retry(current, producer):
-        if current.state not in COMPLETE:
+        # A commit cannot be the retry of an abort, so the coordinator has aborted, as after a timeout. Clients recover from
+        # being fenced, while INVALID_TXN_STATE is fatal (KAFKA-20785).
+        if current.state not in COMPLETE or (commit and current.state is State.COMPLETE_ABORT):
             raise KafkaError(ErrorCode.PRODUCER_FENCED)
         _check_outcome(current, commit=commit)
         return Result(ResponseData(producer=Producer(current.producer_id, current.producer_epoch)))
