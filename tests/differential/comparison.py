@@ -49,15 +49,16 @@ class Difference:
     step: Step
     kafka: Any
     ours: Any
-    # The whole response that `ours` is a part of.
+    # The whole responses that `kafka` and `ours` are parts of.
+    kafka_response: Values
     our_response: Values
 
 
 def differences(step: Step, kafka: Values, ours: Values) -> list[Difference]:
     if "outcome" in kafka or "outcome" in ours:
         kind = f"{step.api}: {_outcome(kafka)} on Kafka, {_outcome(ours)} here"
-        return [] if kafka == ours else [Difference(kind, step, kafka, ours, ours)]
-    return [Difference(kind, step, *values, ours) for kind, *values in _compared(f"{step.api} ", kafka, ours)]
+        return [] if kafka == ours else [Difference(kind, step, kafka, ours, kafka, ours)]
+    return [Difference(kind, step, *values, kafka, ours) for kind, *values in _compared(f"{step.api} ", kafka, ours)]
 
 
 def have_diverged(step: Step, kafka: Values, ours: Values) -> bool:

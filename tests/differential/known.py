@@ -62,6 +62,12 @@ def _continues_a_session(difference: Difference) -> bool:
     return bool(difference.step.values.get("session_epoch", -1) > 0)
 
 
+def _raises_the_epoch_for_an_assignor(difference: Difference) -> bool:
+    """Whether a heartbeat that names an assignor got one more epoch here. Its assignment may then differ too."""
+    names_one = difference.step.values["server_assignor"] is not None
+    return names_one and difference.our_response["member_epoch"] == difference.kafka_response["member_epoch"] + 1
+
+
 KNOWN = (
     Known(
         "Other brokers than the fixtures, `test-cluster` and the image's default command accept "
@@ -105,6 +111,37 @@ KNOWN = (
         "[Share consumers](groups.md#where-share-groups-differ-from-apache-kafka) never get transaction markers.",
         "librdkafka can stall on one.",
         "Test on Kafka too.",
+    ),
+    Known(
+        "A share group reads an [added partition](broker.md#bugs-of-apache-kafka-43) from its start.",
+        "With `latest`, it skips the first records.",
+        "Set `share.auto.offset.reset=earliest`.",
+        reason="A bug in Kafka (KAFKA-20742). Sequences add no partition to a share group's topic; tests/conformance does.",
+    ),
+    Known(
+        "A static KIP-848 member can repeat its join.",
+        "It gets the fatal `UNRELEASED_INSTANCE_ID`.",
+        "Restart such a consumer after its session timeout.",
+        kinds=("ConsumerGroupHeartbeat error_code: UNRELEASED_INSTANCE_ID on Kafka, NONE here",),
+        # Each member of the family has an instance id of its own. Any other member must still be refused.
+        when=lambda difference: difference.step.values["instance_id"] == f"instance-{difference.step.values['member_id']}",
+        reason="A bug in Kafka (its pull request 23542), by which one lost response stops a consumer.",
+    ),
+    Known(
+        "A group whose members change their `group.remote.assignor` is assigned anew.",
+        "Static members keep the old assignment.",
+        "Let a member join or leave afterwards.",
+        kinds=("ConsumerGroupHeartbeat member_epoch: differs", "ConsumerGroupHeartbeat assignment*"),
+        when=_raises_the_epoch_for_an_assignor,
+        reason="A bug in Kafka (KAFKA-20434).",
+    ),
+    Known(
+        "A commit after the transaction's timeout gets `PRODUCER_FENCED`.",
+        "Java's gets `INVALID_TXN_STATE`.",
+        "Create a new producer after either.",
+        kinds=("EndTxn error_code: INVALID_TXN_STATE on Kafka, PRODUCER_FENCED here",),
+        when=lambda difference: difference.step.version >= 5 and difference.step.values["committed"],
+        reason="A bug in Kafka (KAFKA-20785). Both refuse a commit in the epoch of an aborted transaction.",
     ),
     Known(
         "A follower refuses a consumer that names neither a leader epoch nor a rack, unless a replica selector is set.",
