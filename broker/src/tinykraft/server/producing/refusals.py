@@ -13,7 +13,10 @@ one of two ways, and in both cases this broker gives the later batch a retriable
 
 A rejected batch does not block its successors for ever, because the client may have given it up, or written it to another
 leader. Clients retry in order, so a batch that arrives twice, without the earlier one in between, is the oldest that is left.
-Only this broker's own rejections are known, and only in memory.
+
+Only this broker's own rejections are known, and only in memory. But Java's producer sends later batches to a new leader while its
+first is still on its way to the former one. If they were stored, the first would be out of order until the client gave it up. So
+after a change of leader, an unknown producer that does not begin at sequence number 0 is rejected once.
 """
 
 from typing import NamedTuple
@@ -60,6 +63,10 @@ class Refused(NamedTuple):
         return KafkaError(code, f"the batch with sequence number {self.sequence} failed with {self.code.name}; send it first")
 
 
+# Stands for a first batch that a former leader may have rejected. Where it ends is unknown.
+REFUSED_ELSEWHERE = Refused(0, -1, ErrorCode.NOT_ENOUGH_REPLICAS)
+
+
 class Refusals:
     """Records the last batches that each partition refused to each idempotent producer, in the order of their arrival."""
 
@@ -97,7 +104,10 @@ class Refusals:
     def check_unknown_producer(self, topic: str, topic_id: UUID, index: int, header: BatchHeader) -> None:
         """Raise KafkaError if the batch would overtake a rejected one. The caller passes that error to `error_to_report`."""
         key = _key(topic, index, header)
-        expected = _still_expected(self._take(_key(topic_id, index, header)) + self._take(key), header)
+        batches = self._take(_key(topic_id, index, header)) + self._take(key)
+        if not batches and header.partition_leader_epoch > 0:  # The partition may have had another leader.
+            batches = [REFUSED_ELSEWHERE]
+        expected = _still_expected(batches, header)
         if earlier := next((refused for refused in expected if refused.is_before(header)), None):
             self._of_partitions[key] = expected
             raise earlier.error_for_successor()
