@@ -6,6 +6,7 @@
 - `properties`, `jaas`: parsers for Java's properties files and JAAS configurations
 - `retriable`, `partitioner`, `consumer_protocol`, `aborted`: the rules that Kafka's clients follow
 - `offers`, `rights`, `failover`: checks of features and ACLs, and timeouts, for users of librdkafka
+- `delivery_reports`: whether a report of one of its producers proves that the record is stored
 - `closing`, `process_exit`: closing one of its consumers without a deadlock, and exiting without a crash
 
 Choosing a broker and retrying are left to the caller.
