@@ -12,6 +12,7 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import KafkaError, KafkaException
 from servicekit.outbox import keys, refusals
+from servicekit.outbox._pipelining import PipelinedDelivery
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.partitioning import HistoryMissing
@@ -30,8 +31,8 @@ def take(producer: Mock) -> list[dict[str, Any]]:
     return produced
 
 
-@pytest.mark.parametrize(("partition", "offset"), [(0, 0), (2, 5), (2, -1), (2, None)])
-def test_record_gets_its_headers_and_partition_and_its_offset_is_recorded_if_known(partition: int, offset: int | None) -> None:
+@pytest.mark.parametrize(("partition", "offset"), [(0, 0), (2, 5)])
+def test_record_gets_its_headers_and_partition_and_its_offset_is_recorded(partition: int, offset: int) -> None:
     producer, (row,) = Mock(), rows_of("a")
     delivery = Delivery(producer, [row], lambda row: [("row", row.key)], lambda *place: {("t", b"a"): partition}[place])
     assert not delivery.advance()
@@ -41,7 +42,47 @@ def test_record_gets_its_headers_and_partition_and_its_offset_is_recorded_if_kno
     report = Mock(partition=lambda: partition, offset=lambda: offset)
     producer.poll.side_effect = lambda seconds: sent["on_delivery"](None, report)
     assert (delivery.advance(), delivery.is_done(), delivery.acknowledged) == (True, True, [0])
-    assert delivery.placed == ([] if offset in (-1, None) else [(row, partition, offset)])
+    assert delivery.placed == [(row, partition, offset)]
+
+
+def report_at(offset: int | None, partition: int = 0) -> Mock:
+    return Mock(partition=lambda: partition, offset=lambda: offset)
+
+
+@pytest.mark.parametrize("offset", [-1, None])
+def test_a_row_without_an_offset_is_sent_once_more_and_then_fails(offset: int | None) -> None:
+    producer, rows = Mock(), rows_of("a", "a")
+    rows[1].value = b"later"
+    delivery = Delivery(producer, rows)
+    for _ in range(2):
+        delivery.advance()
+        (sent,) = take(producer)
+        assert sent["value"] == b"{}"
+        sent["on_delivery"](None, report_at(offset))
+    assert (delivery.is_done(), delivery.acknowledged, delivery.placed, delivery.failed) == (True, [], [], rows[:1])
+    assert "without an offset" in delivery.errors[0]
+
+
+def test_a_pipelined_row_counts_only_after_all_older_ones_of_its_key() -> None:
+    """If only the row without an offset were sent again, it would be the key's last record, which compaction keeps."""
+    producer = Mock()
+    delivery = PipelinedDelivery(producer, rows_of("a", "a", "a", "a", "b", "b"))
+    for offsets in ([0, 1], [2, None, 4, 5]):
+        delivery.advance()
+        for sent, offset in zip(take(producer), offsets, strict=True):
+            sent["on_delivery"](None, report_at(offset))
+    assert (delivery.is_done(), delivery.acknowledged) == (True, [0, 4, 1, 5])
+
+
+def test_pipelined_rows_follow_the_first_one_into_its_partition() -> None:
+    producer = Mock()
+    delivery = PipelinedDelivery(producer, rows_of("a", "a", "a"))
+    delivery.advance()
+    (first,) = take(producer)
+    assert "partition" not in first
+    first["on_delivery"](None, report_at(0, partition=2))
+    delivery.advance()
+    assert [sent["partition"] for sent in take(producer)] == [2, 2]
 
 
 def test_the_rows_of_a_refused_batch_are_sent_again_one_at_a_time() -> None:

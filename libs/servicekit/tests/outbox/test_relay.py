@@ -8,6 +8,7 @@ module, whose constants the tests patch. Sent rows are pruned after `KEEP`; a te
 import logging
 import threading
 import time
+import tracemalloc
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -64,6 +65,42 @@ def running(relay: Relay) -> Iterator[threading.Thread]:
         stop.set()
         thread.join(60)
         assert not thread.is_alive()
+
+
+@pytest.mark.parametrize("has_refused_row", [False, True])
+def test_a_batch_ends_with_the_row_that_reaches_its_limit_in_bytes(
+    relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch, has_refused_row: bool
+) -> None:
+    monkeypatch.setattr(relay_rows, "BATCH_BYTES", 100)
+    if has_refused_row:  # The rows are then chosen by another query.
+        write("refused", "x" * 1000, refusal="INVALID_RECORD", retry_at=timezone.now() + timedelta(seconds=60))
+    values = [f"{number}".ljust(size) for number, size in enumerate([40, 40, 40, 500, 50, 50, 10])]
+    for value in values:
+        write("a", value)
+    assert [(relay.drain_once(), relay._rows.is_batch_full) for _ in range(4)] == [(3, True), (1, True), (2, True), (1, False)]
+    assert broker.values("a") == values
+
+
+def test_large_refused_rows_leave_room_for_other_rows(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(relay_rows, "BATCH_BYTES", 100)
+    for number in range(5):
+        write(f"refused {number}", "x" * 60, refusal="INVALID_RECORD", retry_at=timezone.now() - timedelta(seconds=9 - number))
+    write("new", "small")
+    relay.drain_once()
+    assert [sent.key for sent in broker.log] == ["refused 0", "refused 1", "new"]
+
+
+def test_a_backlog_of_large_events_is_not_loaded_at_once(relay: Relay) -> None:
+    for number in range(40):
+        write(f"{number}", "x" * 900_000)
+    tracemalloc.start()
+    try:
+        events, _ = relay._rows.read_unsent(is_sending_tasks=False, are_events_failing=False)
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert events
+    assert peak_bytes < 12_000_000
 
 
 def test_events_are_sent_in_order_and_marked(relay: Relay, broker: FakeBroker) -> None:

@@ -3,7 +3,8 @@
 No row can overtake an older one of its key, for three reasons:
 
 1. An idempotent producer numbers its records, and a broker that knows the producer accepts only the next number.
-2. A key's first row goes alone. Once it is acknowledged, every in-sync replica of that partition knows the producer.
+2. A key's first row goes alone. Once it is acknowledged with an offset, every in-sync replica of its partition knows the
+   producer. The other rows follow it into that partition.
 3. The producer never gives up a record and renumbers the later ones (GAPLESS_SETTINGS).
 
 This is only a fast path, which blames no row. After any error, `Delivery` sends the rest and finds the cause.
@@ -15,12 +16,14 @@ import time
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from itertools import islice
 from typing import Any
 
-from confluent_kafka import KafkaException
+from confluent_kafka import KafkaError, KafkaException, Message
 from django.core.exceptions import ImproperlyConfigured
 
-from servicekit.outbox.delivery import POLL_SECONDS, Delivery
+from servicekit.outbox import keys
+from servicekit.outbox.delivery import POLL_SECONDS, Delivery, Rows
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay_positions import RelayPositions
 
@@ -49,9 +52,12 @@ class PipelinedDelivery(Delivery):
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
-        first_rows = [rows.popleft() for rows in self._ready]
-        later_rows = [row for rows in self._ready for row in rows]
+        first_rows = [rows[0] for rows in self._ready]
+        later_rows = [row for rows in self._ready for row in islice(rows, 1, None)]
         self._steps = deque([first_rows, later_rows])
+        # By topic and key: the rows that are not acknowledged yet, and the partition in which the first row is stored.
+        self._unacknowledged = {_topic_and_key(rows[0]): rows for rows in self._ready}
+        self._partitions: dict[tuple[str, str], int | None] = {}
 
     def is_done(self) -> bool:
         return not self._in_flight and (not self._steps or self._has_failed())
@@ -69,6 +75,30 @@ class PipelinedDelivery(Delivery):
 
     def _has_failed(self) -> bool:
         return bool(self.refused or self.errors)
+
+    def _partition_of(self, row: OutboxEvent, key: bytes) -> int | None:
+        """Keep a key where its first row is. The client might move it to an added partition, which does not know the producer."""
+        partition = self._partitions.get(_topic_and_key(row))
+        return super()._partition_of(row, key) if partition is None else partition
+
+    def _acknowledge(self, rows: Rows, message: Message | None) -> None:
+        """Count a row only after all older ones of its key. Otherwise an older one would be resent alone, and end up last."""
+        row = rows[0]
+        topic_and_key = _topic_and_key(row)
+        unacknowledged = self._unacknowledged[topic_and_key]
+        if unacknowledged[0] is not row:
+            return
+        unacknowledged.popleft()
+        if message is not None:
+            self._partitions[topic_and_key] = message.partition()
+        super()._acknowledge(rows, message)
+
+    def _record_error(self, rows: Rows, error: KafkaError, *, is_alone: bool) -> None:
+        self.errors.append(f"{rows[0].topic}: {error.str()}")
+
+
+def _topic_and_key(row: OutboxEvent) -> tuple[str, str]:
+    return row.topic, keys.for_order(row)
 
 
 class Pipelining:

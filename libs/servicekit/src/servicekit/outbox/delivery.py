@@ -1,14 +1,17 @@
 """Produces one batch of outbox rows to Kafka, and keeps the order of each key while different keys are in flight together.
 
 A row is produced only after Kafka has acknowledged the previous row of its topic and key, so it cannot overtake a failed one.
+Only a delivery report with an offset is an acknowledgement (ADR 0201).
 """
 
+import logging
 from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message
+from tinykraft_wire.client.delivery_reports import NO_OFFSET, delivery_error
 
 from servicekit.envelope import CONTENT_TYPE
 from servicekit.outbox import keys
@@ -17,6 +20,7 @@ from servicekit.outbox.partitioning import HistoryMissing
 from servicekit.outbox.refusals import NO_HISTORY, OF_EVENT, OF_TOPIC, of_exception
 from servicekit.telemetry.events import SendSpan
 
+log = logging.getLogger(__name__)
 POLL_SECONDS = 0.05
 # The rows of one topic and key that are not acknowledged yet, oldest first.
 Rows = deque[OutboxEvent]
@@ -28,7 +32,7 @@ ChoosePartition = Callable[[str, bytes], int | None]
 class Delivery:
     """The state of one batch. Call `advance` until `is_done`, and then read the outcome:
 
-    - `acknowledged` has the ids of the rows that Kafka has stored, and `placed` has each one's partition and offset, if known.
+    - `acknowledged` has the ids of the rows that Kafka has stored, and `placed` has each one's partition and offset.
     - `refused` maps each row that an immediate retry would not help to the name of its error.
     - `failed` has the rows with errors that are probably temporary, and `errors` has the messages of such errors.
 
@@ -54,6 +58,7 @@ class Delivery:
         self._ready = deque(by_key.values())  # The keys whose oldest row may be produced now.
         # A broker rejects a record batch as a whole. To find the bad row, each row is resent while no other is in flight (alone).
         self._suspects: deque[Rows] = deque()
+        self._resent: set[int] = set()  # The ids of the rows that were sent again after a report without an offset.
         self._in_flight = 0
 
     def is_done(self) -> bool:
@@ -80,7 +85,7 @@ class Delivery:
         row = rows[0]
         try:
             key = keys.for_record(row)
-            partition = self._choose_partition(row.topic, key)
+            partition = self._partition_of(row, key)
             value = bytes(memoryview(row.value))
             span = SendSpan(row.topic, value)
             self._producer.produce(
@@ -102,18 +107,25 @@ class Delivery:
         else:
             self._in_flight += 1
 
+    def _partition_of(self, row: OutboxEvent, key: bytes) -> int | None:
+        return self._choose_partition(row.topic, key)
+
     def _on_report(self, rows: Rows, is_alone: bool, span: SendSpan, error: KafkaError | None, message: Message | None) -> None:
-        """Handle the delivery report for the first of `rows`. After a success the next row of that key may go."""
+        """Handle the delivery report for the first of `rows`."""
         self._in_flight -= 1
+        error = delivery_error(error, message)
         span.end(error.name() if error is not None else None)
-        if error is not None:
+        if error is None:
+            self._acknowledge(rows, message)
+        else:
             self._record_error(rows, error, is_alone=is_alone)
-            return
+
+    def _acknowledge(self, rows: Rows, message: Message | None) -> None:
+        """Record that Kafka has stored the first of `rows`, so that the next row of that key may go."""
         row = rows.popleft()
         self.acknowledged.append(row.id)
-        # A broker that recognizes a duplicate batch may no longer know its offset. Such a row is left out of `placed`.
-        if message is not None and (offset := message.offset()) is not None and offset >= 0:
-            self.placed.append((row, int(message.partition() or 0), offset))
+        if message is not None:  # A caller's own producer may report without one.
+            self.placed.append((row, int(message.partition() or 0), int(message.offset() or 0)))
         if rows:
             self._ready.append(rows)
 
@@ -124,6 +136,15 @@ class Delivery:
             self.refused[rows[0]] = name
         elif name in OF_EVENT:
             self._suspects.append(rows)
+        elif name == NO_OFFSET and rows[0].id not in self._resent:
+            self._resend(rows, error)
         else:
             self.failed.append(rows[0])
             self.errors.append(f"{rows[0].topic}: {error.str()}")
+
+    def _resend(self, rows: Rows, error: KafkaError) -> None:
+        """Send a row again with the same producer, which the partition knows by now, since a later batch has succeeded."""
+        if not self._resent:
+            log.warning("events for %s are sent again: %s", rows[0].topic, error.str())
+        self._resent.add(rows[0].id)
+        self._ready.append(rows)

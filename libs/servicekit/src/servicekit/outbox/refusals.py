@@ -5,12 +5,14 @@ others. It is retried periodically, because somebody may have created the topic,
 """
 
 import logging
+import math
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 
 from django.db.models import Count, Exists, OuterRef, Q, QuerySet
+from django.db.models.functions import Length
 from django.utils import timezone
 
 from servicekit.db import plain_sql
@@ -21,9 +23,11 @@ log = logging.getLogger(__name__)
 TOPIC_RETRY_SECONDS = 5.0
 EVENT_RETRY_SECONDS = 60.0
 SUMMARY_MAX = 20
-_ANY_REFUSED_ROW = "SELECT 1 FROM outbox_event WHERE retry_at IS NOT NULL LIMIT 1"
-_OLDEST_UNSENT_ROWS = """SELECT id, topic, "key", value, refusal, retry_at FROM outbox_event
-    WHERE sent_at IS NULL ORDER BY id LIMIT %s"""
+# The third column says whether the table has any refused row, which saves each batch a query.
+_OLDEST_UNSENT_SIZES = """SELECT id, LENGTH(value), EXISTS (SELECT 1 FROM outbox_event WHERE retry_at IS NOT NULL)
+    FROM outbox_event WHERE sent_at IS NULL ORDER BY id LIMIT %s"""
+_UNSENT_ROWS = """SELECT id, topic, "key", value, refusal, retry_at FROM outbox_event
+    WHERE sent_at IS NULL AND id IN ({}) ORDER BY id"""
 _MISSING = "the topic does not exist; create it"
 _TOO_LARGE = "the event is too large; raise the topic's max.message.bytes, or message.max.bytes in KAFKA_OPTIONS"
 TASK_NOT_SENT = "TASK_NOT_SENT"  # The row holds a Celery task, which Celery's broker did not take.
@@ -103,24 +107,49 @@ def summary(using: str | None = None) -> list[Refused]:
     return [Refused(*group) for group in groups[:SUMMARY_MAX]]
 
 
-def sendable(limit: int, using: str | None = None, *, tasks: bool | None = None) -> list[OutboxEvent]:
+def sendable(
+    limit: int, using: str | None = None, *, tasks: bool | None = None, bytes_max: float = math.inf
+) -> list[OutboxEvent]:
     """Return the rows to send next, ordered by id.
 
-    These are the oldest `limit` unsent rows that no refusal blocks, and up to `limit` refused rows whose retry is due. `tasks` is
-    True for only tasks, False for only events, and None for both.
+    These are the oldest unsent rows that no refusal blocks, and the refused rows whose retry is due. Each of the two kinds ends
+    after `limit` rows, or with the row at which their values reach `bytes_max`. `tasks` is True for only tasks, False for only
+    events, and None for both.
     """
-    if tasks is None and not plain_sql.rows(_ANY_REFUSED_ROW, using=using or databases.main()):  # The usual case needs no ORM.
-        return list(OutboxEvent.objects.db_manager(using).raw(_OLDEST_UNSENT_ROWS, [limit]))
-    unsent = OutboxEvent.objects.db_manager(using).filter(sent_at__isnull=True).defer("created_at").order_by("id")
+    alias = using or databases.main()
+    ids = _choose_sendable(limit, bytes_max, alias, tasks=tasks)
+    if not ids:
+        return []
+    return list(OutboxEvent.objects.db_manager(alias).raw(_UNSENT_ROWS.format(plain_sql.places(ids)), ids))
+
+
+def _choose_sendable(limit: int, bytes_max: float, alias: str, *, tasks: bool | None) -> list[int]:
+    """Return the ids of the rows for `sendable`. The queries read only the sizes of the values, which need no memory."""
+    if tasks is None:
+        oldest = plain_sql.rows(_OLDEST_UNSENT_SIZES, limit, using=alias)
+        if not any(has_refused_row for _, _, has_refused_row in oldest):  # The usual case needs no ORM.
+            return _take_bytes([(row_id, size) for row_id, size, _ in oldest], bytes_max)
+    unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True).order_by("id").values_list("id", Length("value"))
     if tasks is not None:
         unsent = unsent.filter(topic=TASK_QUEUE) if tasks else unsent.exclude(topic=TASK_QUEUE)
     # A row is held back if it is refused itself, or if an older row of its topic and key is.
-    is_held = Exists(refused(using).filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
+    is_held = Exists(refused(alias).filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
     now = timezone.now()
     # No retry delay is this long, so a `retry_at` beyond it was stored before the clock was set back, and counts as due.
     too_late = now + timedelta(seconds=2 * EVENT_RETRY_SECONDS)
     due = unsent.filter(Q(retry_at__lte=now) | Q(retry_at__gt=too_late)).order_by("retry_at")
-    return sorted([*unsent.filter(~is_held)[:limit], *due[:limit]], key=lambda row: row.id)
+    return _take_bytes(unsent.filter(~is_held)[:limit], bytes_max) + _take_bytes(due[:limit], bytes_max)
+
+
+def _take_bytes(sizes: Iterable[tuple[int, int]], bytes_max: float) -> list[int]:
+    """Take ids from pairs of an id and a size, until the sizes reach `bytes_max`. The first is taken however large it is."""
+    ids, total = [], 0
+    for row_id, size in sizes:
+        ids.append(row_id)
+        total += size
+        if total >= bytes_max:
+            break
+    return ids
 
 
 def mark(errors: Mapping[OutboxEvent, str], using: str | None = None) -> None:

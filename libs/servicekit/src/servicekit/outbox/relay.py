@@ -5,7 +5,7 @@ Delivery is at least once: an event can be sent more than once, but is never los
 - The relay selects rows that are *unsent*, never rows with an id above the last one sent. An id is assigned before its
   transaction commits, so a lower id can become visible later.
 - Only the holder of the lease sends from an outbox. One that has stalled and lost it can still cause duplicates (`lease`).
-- A row is marked as sent only after all in-sync replicas have it (acks=all).
+- A row is marked as sent only after all in-sync replicas have it (acks=all), and its offset is known.
 - A row is sent only when all older rows of its topic and key are acknowledged (`delivery`), or when the broker
   would refuse it without them (`_pipelining`).
 - A row that Kafka refuses blocks only later rows of its topic and key (`refusals`).
@@ -113,7 +113,7 @@ class Relay:
         while not stop.is_set():
             count = self._run_once(stop)
             self._pipelining.close_if_unused()
-            pacing.wait(count, is_idle=self._is_idle, has_table=self._database.has_table)
+            pacing.wait(count, is_idle=self._is_idle, has_table=self._database.has_table, is_full=self._rows.is_batch_full)
         pacing.close()
         self._tasks.finish(STOP_FLUSH_SECONDS)
         if self._database.has_table:

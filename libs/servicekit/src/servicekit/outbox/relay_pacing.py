@@ -35,12 +35,15 @@ class RelayPacing:
         self._idle_since = math.inf  # When the first of the idle rounds in a row began; inf if the last round was not idle.
         threading.Thread(target=_wake_at, args=(stop,), name="relay stop", daemon=True).start()
 
-    def wait(self, count: int, *, is_idle: bool, has_table: bool) -> None:
-        """Wait after a round that has read `count` rows. `is_idle` says that it held the lease and found the outbox empty."""
+    def wait(self, count: int, *, is_idle: bool, has_table: bool, is_full: bool = False) -> None:
+        """Wait after a round that has read `count` rows.
+
+        `is_idle` says that it held the lease and found the outbox empty, and `is_full` that its batch reached the limit in bytes.
+        """
         self._idle_since = min(self._idle_since, self._round_began_at) if is_idle else math.inf
         if count:
             self._recent_rounds.append((time.monotonic(), count))
-            pause_seconds = self._linger.pause_seconds(count)
+            pause_seconds = 0.0 if is_full else self._linger.pause_seconds(count)
             self._stop.wait(_HEAVY_LOAD_PAUSE_SECONDS if pause_seconds and self._is_load_heavy() else pause_seconds)
         elif not has_table:
             self._stop.wait(TABLE_POLL_SECONDS)

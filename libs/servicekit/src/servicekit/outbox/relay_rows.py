@@ -3,7 +3,7 @@
 A row holds an event or a Celery task. One that could not be sent may be marked as refused, and is retried later (`refusals`).
 """
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Sized
 from datetime import timedelta
 
 from django.db import connections, transaction
@@ -19,6 +19,8 @@ from servicekit.outbox.relay_positions import RelayPositions
 from servicekit.runtime import crash_points
 
 BATCH_ROWS = 500
+# A batch ends with the row that reaches this size. While it is sent, it takes about three times as much memory.
+BATCH_BYTES = 8 << 20
 KEEP = timedelta(days=1)  # How long sent events and idempotency keys are kept.
 _ANY_UNSENT_ROW = "SELECT id FROM outbox_event WHERE sent_at IS NULL LIMIT 1"
 _MARK_AS_SENT = "UPDATE outbox_event SET sent_at = %s, refusal = '', retry_at = NULL WHERE id IN ({})"
@@ -29,6 +31,7 @@ class RelayRows:
 
     def __init__(self, alias: str) -> None:
         self._alias = alias
+        self.is_batch_full = False  # Whether the rows that were read last have reached BATCH_BYTES.
         self._refused: list[refusals.Refused] = []
         self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"}, alias)
 
@@ -43,7 +46,7 @@ class RelayRows:
         if are_events_failing:  # They may pile up, so tasks get a limit of their own.
             events, task_rows = self._read_events(), self.read_tasks()
         else:
-            rows = refusals.sendable(BATCH_ROWS, self._alias)
+            rows = self._read(are_tasks=None)
             events = [row for row in rows if row.topic != tasks.QUEUE]
             task_rows = [row for row in rows if row.topic == tasks.QUEUE]
         if not events and not task_rows:  # All unsent rows are refused, or blocked by a refused one.
@@ -51,10 +54,17 @@ class RelayRows:
         return events, task_rows
 
     def _read_events(self) -> list[OutboxEvent]:
-        return refusals.sendable(BATCH_ROWS, self._alias, tasks=False)
+        return self._read(are_tasks=False)
 
     def read_tasks(self) -> list[OutboxEvent]:
-        return refusals.sendable(BATCH_ROWS, self._alias, tasks=True)
+        return self._read(are_tasks=True)
+
+    def _read(self, *, are_tasks: bool | None) -> list[OutboxEvent]:
+        rows = refusals.sendable(BATCH_ROWS, self._alias, tasks=are_tasks, bytes_max=BATCH_BYTES)
+        if not are_tasks:  # Tasks alone are sent in the background, and do not pace the relay.
+            # On SQLite, a damaged row can have a value of any type.
+            self.is_batch_full = sum(len(row.value) for row in rows if isinstance(row.value, Sized)) >= BATCH_BYTES
+        return rows
 
     def mark(self, delivery: Delivery, positions: RelayPositions | None = None) -> None:
         """Mark the rows of a delivery as sent or refused, and store their `positions` in Kafka, in one transaction.
