@@ -8,12 +8,13 @@ import random
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 import pytest
 from kombu import Connection
 from kombu.exceptions import OperationalError
 from peers.apache_kafka import ApacheKafka
+from produce_proxy import ProduceProxy
 from repeats import soak_after
 from tinykraft.cli.main import main as tinykraft
 from tinykraft.testing import BrokerProcess, Cluster, Security
@@ -21,6 +22,8 @@ from tinykraft_celery.command import main
 from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused
 from tinykraft_celery.kafka import groups
 from tinykraft_celery.kafka.member import LEAVE
+from tinykraft_celery.kafka.producer import BATCH_BYTES, Outgoing, Producer
+from tinykraft_celery.kafka.reader import Reader
 from tinykraft_celery.topics import DUE
 from tinykraft_wire.protocol.messages.create_partitions import (
     CreatePartitionsRequest,
@@ -52,6 +55,20 @@ def test_send_with_a_lost_response_is_retried_and_stored_once(ours, make_project
         project.send("work", 1)
         assert lost.hits == 3
     assert project.queue.counts().waiting == 2
+
+
+def test_a_refused_first_batch_is_not_overtaken(ours, make_project):
+    """The broker does not see the proxy's refusal, so it would store a later batch of the new producer, as Kafka does."""
+    records = [Outgoing(None, b"%d" % number + bytes(BATCH_BYTES)) for number in range(3)]  # Each is a batch of its own.
+    with ProduceProxy(ours.bootstrap_servers) as proxy:
+        project = make_project(proxy.bootstrap_servers)
+        topic = project.queue.topics.waiting[0]
+        refusal = proxy.refuse(topic.name, hold_seconds=0.5)
+        Producer(project.cluster).send(topic, records)
+        with closing(Reader(project.cluster, topic)) as reader:
+            stored = reader.read()
+    assert (refusal.hits, refusal.overtaken) == (1, 0)
+    assert [record.value for record in stored] == [record.value for record in records]
 
 
 def test_unconfirmed_send_raises_and_is_not_duplicated_by_kombu(ours, make_project):

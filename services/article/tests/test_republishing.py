@@ -340,13 +340,16 @@ def test_restoring_a_copy_from_before_a_bulk_republish_is_detected(stores: Store
 
 
 @either_database
-def test_a_batch_that_kafka_refuses_goes_through_the_outbox(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    "report", [(KafkaError(KafkaError._MSG_TIMED_OUT), None), (None, Mock(offset=lambda: None))], ids=["timeout", "no offset"]
+)
+def test_a_batch_that_kafka_refuses_goes_through_the_outbox(stores: Stores, monkeypatch: pytest.MonkeyPatch, report) -> None:
     class Refusing(Producer):
-        """A producer for which every bulk event times out."""
+        """A producer that stores no bulk event."""
 
         def produce(self, *args, headers, on_delivery):
             if "redundant-from" in dict(headers):
-                on_delivery(KafkaError(KafkaError._MSG_TIMED_OUT), None)
+                on_delivery(*report)
             else:
                 super().produce(*args, headers=headers, on_delivery=on_delivery)
 

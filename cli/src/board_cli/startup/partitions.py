@@ -17,6 +17,7 @@ from typing import NamedTuple
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from tinykraft_wire.client.closing import closing_consumer
+from tinykraft_wire.client.delivery_reports import produce_and_wait
 from tinykraft_wire.client.failover import with_failover
 
 from board_cli.deployment import kafka_clients
@@ -124,8 +125,4 @@ def append(bootstrap_servers: str, fields: Mapping[str, int]) -> None:
     """Append a record to the history. Raises KafkaException unless it is acknowledged."""
     settings = {"acks": "all", "enable.idempotence": True, "delivery.timeout.ms": TIMEOUT_SECONDS * 1000}
     producer = Producer(with_failover(kafka_clients.for_producer(bootstrap_servers, settings)))
-    reports: list[KafkaError | None] = []
-    producer.produce(HISTORY_TOPIC, json.dumps(fields).encode(), partition=0, on_delivery=lambda error, _: reports.append(error))
-    producer.flush()
-    if reports[0] is not None:
-        raise KafkaException(reports[0])
+    produce_and_wait(producer, HISTORY_TOPIC, value=json.dumps(fields).encode(), partition=0)

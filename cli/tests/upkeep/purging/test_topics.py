@@ -8,11 +8,12 @@ not process; its `dlt.*` headers say where the original is.
 import json
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from board_cli.upkeep.purging import cluster, files, reading
 from board_cli.upkeep.purging.topics import Topics
-from confluent_kafka import Producer
+from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType
 from tinykraft.testing import Cluster
 from waiting import wait_until
@@ -63,3 +64,12 @@ def test_cut_leaves_only_dead_letters_of_kept_records_on_every_replica(brokers: 
         return future.result()["segment.ms"].value, future.result()["file.delete.delay.ms"].value
 
     wait_until(lambda: settings() == (WEEK_MS, "60000"), "the former settings")
+
+
+def test_a_copy_without_an_offset_stops_the_purge(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """The cut that follows would delete the only dead letter."""
+    producer = Mock(produce=lambda topic, on_delivery, **record: on_delivery(None, Mock(offset=lambda: None)))
+    monkeypatch.setattr("board_cli.upkeep.purging.topics.Producer", lambda config: producer)
+    monkeypatch.setattr("board_cli.upkeep.purging.topics.AdminClient", Mock())
+    with pytest.raises(KafkaException, match="without an offset"):
+        Topics("127.0.0.1:9", tmp_path / "settings.json").append_again([Mock()])

@@ -100,3 +100,10 @@ def test_a_producer_with_a_fatal_error_is_replaced(kafka, name, failing: str) ->
         letters.send(message, "a reason")
     letters.send(message, "a reason")
     assert read(kafka.bootstrap_servers, f"{name}.{GROUP}.dlt", 1)[0].value() == b"no event"
+
+
+def test_a_dead_letter_without_an_offset_is_not_acknowledged(monkeypatch: pytest.MonkeyPatch) -> None:
+    producer = Mock(produce=lambda topic, on_delivery, **record: on_delivery(None, Mock(offset=lambda: None)))
+    monkeypatch.setattr(dead_letters, "Producer", lambda config: producer)
+    with pytest.raises(DeadLetterFailed, match="without an offset"):
+        DeadLetters("127.0.0.1:9", GROUP).send(Mock(spec=Message, **{"headers.return_value": None}), "a reason")

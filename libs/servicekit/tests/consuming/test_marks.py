@@ -41,3 +41,11 @@ def test_mark_that_reaches_only_some_partitions_is_an_error(is_refused: bool, ca
 
     with pytest.raises(KafkaException, match=cause):
         marks.write(Mock(produce=produce), [("orders", 0), ("orders", 1)], mark(marks.BEGAN, "1"))
+
+
+def test_a_mark_without_an_offset_is_not_written() -> None:
+    """Its offset decides where a purge cuts the log."""
+    report = Mock(topic=lambda: "orders", partition=lambda: 0, offset=lambda: None)
+    producer = Mock(produce=lambda *record, headers, on_delivery: on_delivery(None, report))
+    with pytest.raises(KafkaException, match="without an offset"):
+        marks.write(producer, [("orders", 0)], mark(marks.BEGAN, "run"))

@@ -16,6 +16,7 @@ from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource, ResourceType
+from tinykraft_wire.client.delivery_reports import produce_and_wait
 from tinykraft_wire.client.failover import with_failover
 
 from board_cli.deployment import kafka_clients
@@ -61,14 +62,8 @@ class Topics:
     def _append(self, records: Iterable[dict[str, Any]]) -> None:
         settings = {"enable.idempotence": True, "delivery.timeout.ms": TIMEOUT_SECONDS * 1000, "client.id": "board-purge"}
         producer = Producer(with_failover(kafka_clients.for_producer(self._bootstrap_servers, settings)))
-
-        def delivered(error: KafkaError | None, message: Message) -> None:
-            if error is not None:
-                raise KafkaException(error)
-
         for record in records:
-            producer.produce(**record, on_delivery=delivered)
-            producer.flush()
+            produce_and_wait(producer, **record)
 
     @contextmanager
     def cut(self, offsets: Offsets) -> Iterator[None]:

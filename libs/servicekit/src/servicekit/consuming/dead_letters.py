@@ -7,6 +7,7 @@ import logging
 from datetime import UTC, datetime
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from tinykraft_wire.client.delivery_reports import produce_and_wait
 from tinykraft_wire.client.failover import with_failover
 
 from servicekit.consuming import records
@@ -86,11 +87,9 @@ class DeadLetters:
     def _deliver(
         self, producer: Producer, topic: str, key: bytes | None, value: bytes | None, headers: Headers
     ) -> KafkaError | None:
-        outcome: list[KafkaError | None] = []
         try:
-            producer.produce(topic, key=key, value=value, headers=headers, on_delivery=lambda error, _: outcome.append(error))
-            producer.flush(ACKNOWLEDGE_SECONDS)
+            produce_and_wait(producer, topic, key=key, value=value, headers=headers, timeout_seconds=ACKNOWLEDGE_SECONDS)
         except KafkaException as error:
             kafka_error: KafkaError = error.args[0]
             return kafka_error
-        return outcome[0] if outcome else KafkaError(KafkaError._TIMED_OUT, "no answer")
+        return None

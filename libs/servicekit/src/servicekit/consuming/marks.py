@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from tinykraft_wire.client.delivery_reports import delivery_error
 
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.records import Headers, open_record
@@ -28,6 +29,7 @@ def write(producer: Producer, partitions: Iterable[Partition], mark: Envelope) -
     offsets, errors = {}, []
 
     def on_delivery(error: KafkaError | None, message: Message) -> None:
+        error = delivery_error(error, message)
         if error is None:
             offsets[str(message.topic()), int(message.partition() or 0)] = int(message.offset() or 0)
         else:

@@ -1,6 +1,7 @@
-"""A subclass of kombu's Kafka transport that skips malformed records. It is the fallback for clusters without share groups.
+"""A subclass of kombu's Kafka transport that loses no task silently. It is the fallback for clusters without share groups.
 
-kombu does not catch parsing errors and commits only acknowledged records, so one bad record would crash every worker.
+kombu ignores its producer's delivery reports, so a task that no broker has stored would count as sent. It also does not catch
+parsing errors and commits only acknowledged records, so one bad record would crash every worker.
 """
 
 import logging
@@ -10,12 +11,24 @@ from typing import Any
 
 from confluent_kafka import KafkaException
 from kombu.transport import confluentkafka
+from kombu.utils.json import dumps
 from tinykraft_wire.client.closing import close_consumer
+from tinykraft_wire.client.delivery_reports import produce_and_wait
 
 log = logging.getLogger("servicekit.job_transport")
 
 
 class Channel(confluentkafka.Channel):
+    def _put(self, queue: str, message: dict[str, Any], **_: Any) -> None:
+        """Send a task, and raise KafkaException unless it is stored."""
+        topic = self.sanitize_queue_name(queue)  # type: ignore[no-untyped-call]
+        producer = self._get_producer(topic)  # type: ignore[no-untyped-call]
+        try:
+            produce_and_wait(producer, topic, value=dumps(message).encode())  # type: ignore[no-untyped-call]
+        except KafkaException:
+            del self._kafka_producers[topic]  # After a fatal error it would refuse every task.
+            raise
+
     def _get_and_deliver(self, queue: str, callback: Callable[[dict[str, Any], str], None]) -> None:
         """Catch the parsing errors of both kombu and Celery. The exceptions of a task itself do not propagate this far."""
         try:

@@ -16,6 +16,7 @@ from servicekit.runtime import kafka_config
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import NoResponse, Query, ask_once
 from tinykraft_cluster.values import Cluster, Group
+from tinykraft_wire.client.delivery_reports import delivery_error
 from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -144,8 +145,8 @@ def send(topic: str, key: str, value: str) -> tuple[int, int]:
     if not reports:
         raise Failed(_("No broker answers."))
     (report,) = reports
-    if report.error() is not None:
-        raise _failure(report.error())
+    if (error := delivery_error(report.error(), report)) is not None:
+        raise _failure(error)
     return report.partition(), report.offset()
 
 

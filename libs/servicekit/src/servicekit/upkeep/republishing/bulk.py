@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from tinykraft_wire.client.delivery_reports import delivery_error
 
 from servicekit.consuming import marks, redundant
 from servicekit.consuming.positions import Partition
@@ -109,13 +110,13 @@ class BulkSender:
         return outbox_rows
 
     def _on_report(self, error: KafkaError | None, message: Message) -> None:
-        if error is not None:
-            self._is_in_order = False
-        elif (offset := message.offset()) is not None and offset >= 0:
+        if delivery_error(error, message) is None:
             self._last_messages[str(message.topic()), int(message.partition() or 0)] = message
+        else:
+            self._is_in_order = False
 
     def confirm(self) -> bool:
-        """Wait for all outcomes. Return False if an event has failed, or was so late that it may follow a newer one."""
+        """Wait for all outcomes. Return False if an event may be lost, or was so late that it may follow a newer one."""
         if self._producer.flush(marks.FLUSH_SECONDS):  # returns the number of events that are still in flight
             raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
         return self._is_in_order
