@@ -163,6 +163,64 @@ def test_a_failed_on_commit_callback_is_logged_and_the_event_is_done(shop, caplo
     assert "an on_commit callback failed" in caplog.text
 
 
+@pytest.mark.parametrize("shop", [True], indirect=True)
+@pytest.mark.parametrize("is_robust", [False, True])
+def test_a_failed_on_commit_callback_costs_no_other_event_of_its_batch(shop, caplog, is_robust):
+    called = []
+
+    def register(event):
+        def send_receipt():
+            assert not connection.in_atomic_block
+            called.append(f"receipt {event.subject}")
+            if event.subject == "bob":
+                raise ValueError("this address is refused")
+
+        transaction.on_commit(send_receipt, robust=is_robust)
+        with suppress(LookupError), transaction.atomic():
+            transaction.on_commit(lambda: called.append("rolled back"))
+            raise LookupError
+
+    shop.on(register)
+    shop.on(lambda event: transaction.on_commit(lambda: called.append(f"later {event.subject}")))
+    events = [replace(joined(name), topic="people") for name in ("ada", "bob", "eve")]
+    shop.inbox.apply_all([Step("people", 0, shop.position(), 3)], events)
+    later_of_bob = ["later bob"] if is_robust else []  # As in any transaction of Django.
+    assert called == ["receipt ada", "later ada", "receipt bob", *later_of_bob, "receipt eve", "later eve"]
+    assert [event.id in caplog.text for event in events] == [False, not is_robust, False]
+    assert shop.position() == 3
+
+
+@on_sqlite
+def test_a_failed_callback_of_a_signal_receiver_costs_no_event(shop):
+    def receiver(**_):
+        transaction.on_commit(lambda: 1 / 0)
+
+    called = []
+    shop.on(lambda event: transaction.on_commit(lambda: called.append(event.subject)))
+    handling.before_handlers.connect(receiver)
+    try:
+        shop.deliver(joined("ada"))
+    finally:
+        handling.before_handlers.disconnect(receiver)
+    assert called == ["ada"]
+
+
+@on_sqlite
+def test_no_on_commit_callback_runs_after_a_rollback(shop):
+    def handler(event):
+        transaction.on_commit(lambda: called.append(event.subject))
+        if event.subject == "bob":
+            raise ValueError("no such customer")
+
+    called = []
+    shop.on(handler)
+    events = [replace(joined(name), topic="people") for name in ("ada", "bob")]
+    with pytest.raises(ValueError, match="no such customer"):
+        shop.inbox.apply_all([Step("people", 0, shop.position(), 2)], events)
+    shop.deliver(joined("eve"))
+    assert called == ["eve"]
+
+
 @on_sqlite
 def test_a_test_captures_only_the_callbacks_of_its_handlers(shop):
     shop.on(lambda event: transaction.on_commit(print))

@@ -5,7 +5,6 @@ transaction. So those writes happen once, wherever a process dies, and also if t
 (`positions.KEEP`). A `Step` is a compare-and-set of one partition's position.
 """
 
-import logging
 import re
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
@@ -27,12 +26,12 @@ from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import Envelope, EventType, topic_of
 from servicekit.inbox import deduplication
 from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, check_handler
+from servicekit.inbox.commit_callbacks import CommitCallbacks
 from servicekit.inbox.models import database
 from servicekit.inbox.outages import close_broken_connections, guarded
 from servicekit.inbox.positions import TablePositions
 from servicekit.runtime import project
 
-log = logging.getLogger(__name__)
 Handler = Callable[[Envelope], Any]
 H = TypeVar("H", bound=Handler)
 Data = TypeVar("Data")
@@ -131,39 +130,30 @@ class Inbox:
         """Advance the positions and handle the events in one transaction. It is committed unless this raises an exception."""
         close_broken_connections()
         is_in_handler = False
-        # An on_commit callback appends to `committed`, which tells a failed transaction from a failed callback of a handler.
-        # Inside a test's transaction ours is not registered: nothing commits there, and the test may count the callbacks.
-        committed: list[bool] = []
-        is_outermost = not connections[database()].in_atomic_block
-        with guarded(is_in_handler=lambda: is_in_handler), lock:  # Turns a database outage into DependencyDown.
-            try:
-                with transaction.atomic(using=database()):
-                    if is_outermost:
-                        transaction.on_commit(lambda: committed.append(True), using=database())
-                    # Advance the positions in sorted order, or two workers could deadlock on them during a rebalance.
-                    self.store.take_all(sorted(steps, key=lambda step: (step.topic, step.partition)))
-                    before_handlers.send(type(self), envelopes=envelopes)
-                    calls, keys = self._claim(envelopes)
-                    is_in_handler = True
-                    for envelope, handler in calls:
-                        with correlated(envelope.correlationid):
-                            call(handler, envelope)
-                    if keys:  # Any one of the new rows shows whether the transaction has survived the handlers.
-                        _check_transaction(keys[0])
-            except Exception:
-                if not committed:
-                    raise
-                # The effect is committed, so the failure of a callback must not cause a retry or a dead letter.
-                ids = ", ".join(envelope.id for envelope in envelopes)
-                log.exception("an on_commit callback failed, and it and later ones are not retried; committed events: %s", ids)
+        callbacks = CommitCallbacks(database())
+        # `guarded` turns a database outage into DependencyDown.
+        with guarded(is_in_handler=lambda: is_in_handler), lock, transaction.atomic(using=database()):
+            # Advance the positions in sorted order, or two workers could deadlock on them during a rebalance.
+            self.store.take_all(sorted(steps, key=lambda step: (step.topic, step.partition)))
+            with callbacks.collect(*envelopes):
+                before_handlers.send(type(self), envelopes=envelopes)
+                calls, keys = self._claim(envelopes)
+            is_in_handler = True
+            for envelope, handlers in calls:
+                with correlated(envelope.correlationid), callbacks.collect(envelope):
+                    for handler in handlers:
+                        call(handler, envelope)
+            if keys:  # Any one of the new rows shows whether the transaction has survived the handlers.
+                _check_transaction(keys[0])
+        callbacks.run()
 
-    def _claim(self, envelopes: Sequence[Envelope]) -> tuple[list[tuple[Envelope, Handler]], list[str]]:
-        """Record the events as handled. Return the calls that are to be made, and the keys of the new rows."""
+    def _claim(self, envelopes: Sequence[Envelope]) -> tuple[list[tuple[Envelope, list[Handler]]], list[str]]:
+        """Record the events as handled. Return each event with the handlers that are to get it, and the keys of the new rows."""
         # An event without a handler for this topic is not recorded, since it may still arrive on a topic that has one.
         events = [envelope for envelope in envelopes if self.subscriptions(envelope.type, envelope.topic)]
         new_keys = deduplication.note_all(events) if len(events) > 1 else list(map(deduplication.note, events))
         keys = [key for key in new_keys if key is not None]
-        calls: list[tuple[Envelope, Handler]] = []
+        calls: list[tuple[Envelope, list[Handler]]] = []
         for envelope, key in zip(events, new_keys, strict=True):
             type_subs = self.subscriptions(envelope.type)
             topic_subs = self.subscriptions(envelope.type, envelope.topic)
@@ -179,7 +169,7 @@ class Inbox:
                 keys += [deduplication.note_topic(envelope, topic) for topic in new_topics if topic]
             # Call each handler once, even if it is registered twice, or with two names that both match this topic.
             handlers = [sub.handler for sub in due_subs]
-            calls += [(envelope, handler) for index, handler in enumerate(handlers) if handler not in handlers[:index]]
+            calls.append((envelope, [handler for index, handler in enumerate(handlers) if handler not in handlers[:index]]))
         return calls, keys
 
 
