@@ -12,6 +12,7 @@ from typing import Any
 from board_rules import mentions
 from board_rules.masks import unmask
 from markdown_it import MarkdownIt
+from markdown_it.common.utils import mdTrim
 from markdown_it.rules_core import StateCore
 from markdown_it.token import Token
 
@@ -31,9 +32,17 @@ _LANGUAGE = re.compile(  # A short word that begins in lower case, or a well-kno
 
 
 def install(parser: MarkdownIt) -> None:
+    parser.core.ruler.before("inline", "trim", _trim)
     parser.core.ruler.after("inline", "definitions", _definitions)
     for step in (_inlines, _mentions, _fences, _numbers, _headings, _directions):
         parser.core.ruler.push(step.__name__, step)
+
+
+def _trim(state: StateCore) -> None:
+    """Trim Unicode white space, such as the U+3000 with which Korean prose is indented. CommonMark trims only that of ASCII."""
+    for token in state.tokens:
+        if token.type == "inline":
+            token.content = mdTrim(token.content)
 
 
 def _definitions(state: StateCore) -> None:
