@@ -41,7 +41,7 @@ class IdentityProvider:
         now = int(time.time())
         claims = {"sub": user, "aud": AUDIENCE, "iss": ISSUER, "iat": now - 600, "exp": now + seconds} | claims
         given = {name: value for name, value in claims.items() if value is not None}
-        return jwt.encode(given, self._key, "ES256", {"kid": f"key-{self._keys_made}"})
+        return jwt.encode(given, jwt.Key.load(self._key, "ES256"), headers={"kid": f"key-{self._keys_made}"})
 
     @contextmanager
     def served(self) -> Iterator[str]:

@@ -6,10 +6,12 @@ ms)` on success, an error challenge (`REFUSED`), or None while it waits for the 
 """
 
 import base64
+import json
 from pathlib import Path
 
 import jwt
 import pytest
+from cryptography.hazmat.primitives.asymmetric import rsa
 from identity_provider import AUDIENCE, ISSUER, IdentityProvider
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.sasl.mechanisms import Proven, Rejected
@@ -72,7 +74,7 @@ def test_a_token_without_the_providers_signature_is_refused_in_two_steps(provide
     # Unsigned, signed with a shared secret, signed by another provider, with swapped claims, and with a deeply nested header.
     for token in (
         jwt.encode(claims, None, "none", {"kid": "key-1"}),  # type: ignore[arg-type]
-        jwt.encode(claims, "k" * 32, "HS256", {"kid": "key-1"}),
+        jwt.encode(claims, jwt.Key.load("k" * 32, "HS256"), "HS256", {"kid": "key-1"}),
         IdentityProvider(tmp_path / "other").token(),
         f"{head}.{provider.token('admin').split('.')[1]}.{signature}",
         f"{base64.urlsafe_b64encode(b'[' * 3000).decode()}.{body}.{signature}",
@@ -82,6 +84,20 @@ def test_a_token_without_the_providers_signature_is_refused_in_two_steps(provide
         # After the error challenge, the next message fails the login even if its token is valid.
         with pytest.raises(Rejected):
             login.evaluate(message(provider.token()))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("declared", "users"), [({}, ["alice", "alice", None]), ({"alg": "RS256"}, ["alice", None, None])])
+def test_a_key_verifies_its_declared_algorithm_or_else_all_of_its_type(
+    provider: IdentityProvider, declared: dict[str, str], users: list[str | None]
+) -> None:
+    key = rsa.generate_private_key(65537, 2048)
+    jwk = jwt.algorithms.RSAAlgorithm.to_jwk(key.public_key(), as_dict=True)
+    provider.jwks_file.write_text(json.dumps({"keys": [{**jwk, **declared, "kid": "key-1"}]}))
+    claims = jwt.decode(provider.token(), options={"verify_signature": False})
+    tokens = [jwt.encode(claims, jwt.Key.load(key, algorithm)) for algorithm in ("RS256", "PS512")]
+    listener = Listener(provider.jwks_file.as_uri())
+    assert [listener.user(token) for token in (*tokens, provider.token())] == users  # The provider signs with ES256.
 
 
 def test_rotated_key_is_fetched_on_demand_and_the_old_one_stops_working(provider: IdentityProvider) -> None:

@@ -34,6 +34,13 @@ class Key(NamedTuple):
     algorithms: tuple[str, ...]
     public_key: Any
 
+    def bound_to(self, algorithm: str) -> Any:
+        """Return the key that verifies with this algorithm. Raises InvalidAlgorithmError if the JWKS does not allow that."""
+        if algorithm not in self.algorithms:
+            raise jwt.InvalidAlgorithmError
+        # A PyJWT that was installed without our extra may be older than 2.16, and takes the key as it is.
+        return jwt.Key.load(self.public_key, algorithm) if hasattr(jwt, "Key") else self.public_key
+
 
 class KeySet:
     """The JWKS at a URL. Raises OSError or ValueError if it is a file that cannot be used."""
@@ -130,17 +137,17 @@ class BearerMechanism(BearerExchange):
         failure: jwt.PyJWTError = jwt.InvalidKeyError()
         for key in keys:
             try:
-                return self._decode(token, key)
+                return self._decode(token, key, header["alg"])
             except (jwt.InvalidSignatureError, jwt.InvalidAlgorithmError) as error:
                 failure = error
         raise failure
 
-    def _decode(self, token: bytes, key: Key) -> Proven:
+    def _decode(self, token: bytes, key: Key, algorithm: str) -> Proven:
         expected = self._expected
         claims = jwt.decode(
             token,
-            key.public_key,
-            key.algorithms,
+            key.bound_to(algorithm),
+            [algorithm],
             options={"require": ["exp", "iat", expected.user_claim]},
             audience=expected.audiences or None,
             issuer=expected.issuer or None,

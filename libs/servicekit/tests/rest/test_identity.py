@@ -88,7 +88,7 @@ def test_clock_skew_is_tolerated() -> None:
     """A token is accepted for half a minute after its expiry, and however far its issue time lies in the future."""
     now = int(time.time())
     for times in ({"exp": now - 20}, {"iat": now + 3600, "exp": now + 3660}):
-        assert me(f"Bearer {jwt.encode(claims(**times), private_key(), 'EdDSA')}").status_code == 200
+        assert me(f"Bearer {jwt.encode(claims(**times), jwt.Key.load(private_key(), 'EdDSA'))}").status_code == 200
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_clock_skew_is_tolerated() -> None:
     ids=str,
 )
 def test_missing_or_wrong_claim_makes_the_token_invalid(change: dict[str, Any]) -> None:
-    assert refused(f"Bearer {jwt.encode(claims(**change), private_key(), 'EdDSA')}") == "token_invalid"
+    assert refused(f"Bearer {jwt.encode(claims(**change), jwt.Key.load(private_key(), 'EdDSA'))}") == "token_invalid"
 
 
 def test_forged_tokens_are_rejected() -> None:
@@ -120,7 +120,7 @@ def test_forged_tokens_are_rejected() -> None:
     forged = [
         sign(KIM, Ed25519PrivateKey.generate(), HOUR),
         jwt.encode(claims(), None, "none"),
-        jwt.encode(claims(), public, "HS256"),
+        jwt.encode(claims(), jwt.Key.from_secret(public, "HS256")),
         f"{header}.{changed}.{signature}",
         "a.b.c",
         "\u00ff",
@@ -161,7 +161,7 @@ def test_without_a_usable_key_the_process_ends(
 def test_a_token_keeps_every_property_of_its_caller_and_an_older_one_has_defaults() -> None:
     key, limited = private_key(), Caller(7, "kim", is_limited=True, generation=3)
     assert verify(sign(limited, key, HOUR), key.public_key()) == limited
-    older = verify(jwt.encode(claims(iat=1234.5), key, "EdDSA"), key.public_key())
+    older = verify(jwt.encode(claims(iat=1234.5), jwt.Key.load(key, "EdDSA")), key.public_key())
     assert (older, older.is_limited, older.generation, older.issued_at) == (Caller(7, "kim"), False, 0, 1234)
 
 
@@ -180,7 +180,9 @@ def test_a_token_keeps_every_property_of_its_caller_and_an_older_one_has_default
 def test_401_response_names_the_cause(change: dict | None, code: str, detail: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # The user id, the generation and the issue time.
     monkeypatch.setattr(revocations.known, "is_revoked", lambda *token: token == (7, 2, 1234))
-    problem = me("Bearer" if change is None else f"Bearer {jwt.encode(claims(**change), private_key(), 'EdDSA')}").json()
+    problem = me(
+        "Bearer" if change is None else f"Bearer {jwt.encode(claims(**change), jwt.Key.load(private_key(), 'EdDSA'))}"
+    ).json()
     assert (problem["code"], problem["title"]) == (code, detail)
 
 
@@ -225,7 +227,7 @@ def test_a_process_that_has_never_read_the_revocations_accepts_only_webs_own_tok
     monkeypatch.setattr(revocations, "known", revocations.Revocations())
 
     def ask(age: int, lifetime: int = 3600) -> HttpResponse:
-        return me(f"Bearer {jwt.encode(claims(iat=now - age, exp=now - age + lifetime), private_key(), 'EdDSA')}")
+        return me(f"Bearer {jwt.encode(claims(iat=now - age, exp=now - age + lifetime), jwt.Key.load(private_key(), 'EdDSA'))}")
 
     revocations.follow()
     refusal = ask(age=1)

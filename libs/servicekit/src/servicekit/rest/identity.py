@@ -62,7 +62,7 @@ def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) ->
         "iat": now,
         "exp": now + lifetime,
     }
-    return jwt.encode(claims, private_key, ALGORITHM)
+    return jwt.encode(claims, jwt.Key.load(private_key, ALGORITHM))
 
 
 def verify(token: str | bytes, key: Ed25519PublicKey) -> Caller:
@@ -75,7 +75,7 @@ def _read(token: str | bytes, key: Ed25519PublicKey) -> tuple[Caller, int]:
     try:
         claims = jwt.decode(
             token,
-            key,
+            jwt.Key.load(key, ALGORITHM),
             [ALGORITHM],
             issuer=ISSUER,
             leeway=CLOCK_SKEW,

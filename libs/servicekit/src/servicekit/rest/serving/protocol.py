@@ -55,7 +55,7 @@ class BoundedHeadProtocol(HttpToolsProtocol):
         self._send_timer = self.loop.call_later(_SEND_SECONDS, self._check_sending)
         self._start_head_timer()
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         self._unparsed += data
         while self._unparsed and self._takes_input():
             piece = self._unparsed[:_SLICE_BYTES]
