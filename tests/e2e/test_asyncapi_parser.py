@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from board_events import asyncapi
+from npm_packages import NPM_INSTALL
 
 PARSER = "@asyncapi/parser@3.6.6"
 TIMEOUT_SECONDS = 300
@@ -31,7 +32,7 @@ def diagnostics(document: dict[str, Any], directory: Path) -> Any:
 def test_the_official_parser_accepts_the_document(tmp_path: Path) -> None:
     if shutil.which("npm") is None:
         pytest.skip("there is no Node.js; on Debian and Ubuntu: apt-get install nodejs npm")
-    install = ["npm", "install", "--ignore-scripts", "--no-audit", "--prefer-offline", f"--prefix={tmp_path}", PARSER]
+    install = [*NPM_INSTALL, f"--prefix={tmp_path}", PARSER]
     subprocess.run(install, check=True, timeout=TIMEOUT_SECONDS)
     document = asyncapi.document()
     assert diagnostics(document, tmp_path) == []

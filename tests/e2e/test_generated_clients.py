@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from npm_packages import NPM_INSTALL
 from running_board import EmbeddedBoard, given_board
 from waiting import wait_until
 from wheels import install_into, must
@@ -113,7 +114,7 @@ def test_every_operation_of_the_typescript_client_is_typed(
 ) -> None:
     if shutil.which("npm") is None:
         pytest.skip("there is no Node.js; on Debian and Ubuntu: apt-get install nodejs npm")
-    must(tmp_path, "npm", "install", "--ignore-scripts", "--no-audit", "--prefer-offline", f"--prefix={tmp_path}", *NPM_PACKAGES)
+    must(tmp_path, *NPM_INSTALL, f"--prefix={tmp_path}", *NPM_PACKAGES)
     must(tmp_path, tmp_path / "node_modules/.bin/openapi-typescript", document_file, "--output", "board.d.ts")
     checks = []
     for name, operation in operations.items():

@@ -83,7 +83,9 @@ def install(directory: Path, *packages: str | Path) -> Path:
     """The interpreter of a new environment that has these packages. Python compiles only the modules that are used."""
     must(directory, sys.executable, "-m", "venv", "--without-pip", "venv")
     python = directory / "venv/bin/python"
-    must(directory, *pip(python), "install", "-q", "--no-compile", "-c", ROOT / "constraints.txt", *packages, **PURE)
+    # Unlike `-c`, these variables also reach an isolated build: the first in older versions of pip, the second from 25.3 on.
+    pins = dict.fromkeys(("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT"), (ROOT / "constraints.txt").as_uri())
+    must(directory, *pip(python), "install", "-q", "--no-compile", *packages, **pins, **PURE)
     return python
 
 
