@@ -269,6 +269,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
     action = parser.add_mutually_exclusive_group(required=True)
     action.add_argument("version", metavar="VERSION", nargs="?", help="such as 1.2.0")
     action.add_argument("--gate", action="store_true", help="run the tests that a release must pass, in a clone of this commit")
+    action.add_argument("--pins", action="store_true", help="list the pins that have a newer release, as the gate does")
     action.add_argument("--tags", action="store_true", help="create the missing tags of all releases from the history")
     parser.add_argument("--record", metavar="COMMIT", help="only add the snapshots of a commit that was released as VERSION")
     options = parser.parse_args(argv)
@@ -282,6 +283,8 @@ def main(argv: list[str]) -> int:
     try:
         if options.gate:
             return gate()
+        if options.pins:
+            return subprocess.run([sys.executable, ROOT / release_gate.PINS_SCRIPT], check=False).returncode
         if options.tags:
             create_missing_tags()
             return 0

@@ -1,6 +1,6 @@
-"""`./board release --gate`: runs the full tier, and one short scenario of each suite that only the soak tier has.
+"""`./board release --gate`: checks the pins, and runs the full tier and one short scenario of each suite of the soak tier.
 
-Every part is a call of `.ci/run`, for which a skipped test or an empty selection is a failure. They all run in a new clone of the
+The tests are calls of `.ci/run`, for which a skipped test or an empty selection is a failure. All parts run in a new clone of the
 commit, so later edits cannot reach them. No earlier result is read: after a fix, the whole gate runs again.
 """
 
@@ -10,6 +10,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 from contextlib import suppress
@@ -25,18 +26,25 @@ END_SECONDS = 180
 # The project's other variables are removed, because they could point the tests at another environment, board or broker.
 KEPT_VARIABLES = ("BOARD_NEWER_PYTHON", "BOARD_TEST_KUBECONFIG", "BOARD_TEST_LOAD_IMAGES")
 PASSED = "passed"
+PINS_SCRIPT = "tools/release_pins.py"
 
 
 @dataclass(frozen=True)
 class Part:
-    """A call of `.ci/run`. With a suite, it runs only the soak tests that `tests` selects, an expression for pytest's `-k`."""
+    """A call of `.ci/run`. With a suite, it runs only the soak tests that `tests` selects, an expression for pytest's `-k`.
+
+    With a script, the gate's own Python runs that instead, so that `.ci/run` still chooses the Python of the clone's environment.
+    """
 
     name: str
     suite: str = ""
     tests: str = ""
+    script: str = ""
 
     @property
     def command(self) -> list[str]:
+        if self.script:
+            return [sys.executable, self.script]
         return [".ci/run", "--soak", self.suite, "-k", self.tests] if self.suite else [".ci/run"]
 
 
@@ -44,6 +52,7 @@ def parts(last: Release) -> list[Part]:
     """Return the parts of the gate for a commit that follows this release."""
     stored = f"format-{last.data_format}"
     return [
+        Part("pins", script=PINS_SCRIPT),
         Part("full-tier"),
         Part("live-comparison", "differential", "test_our_broker_answers_as_kafka_does[records]"),
         Part("system-tests", "system", "test_no_record_is_lost_when_the_leader_is_cut_off_killed_stopped_or_paused"),

@@ -171,12 +171,13 @@ def test_the_tool_finds_the_version_and_the_lists_of_this_checkout() -> None:
 
 @pytest.fixture
 def released(repository: Path) -> Path:
-    """The repository at the release 0.10.0, without tags. Its first commit is 0.9.0, and its `.ci/run` runs the variable PART."""
+    """The repository at the release 0.10.0, without tags. Its first commit is 0.9.0, and its gate runs the variable PART."""
     first = git(repository, "rev-parse", "--short=8", "HEAD")
     (repository / ".ci").mkdir()
     (repository / ".ci/run").touch(0o755)
     table = f"| 0.9.0 | `{first}` | 2 |\n"
-    commit(repository, {"docs/upgrading.md": table, ".ci/run": '#!/bin/sh\neval "$PART"\n', ".gitignore": "dist\n"})
+    parts = {".ci/run": '#!/bin/sh\neval "$PART"\n', "tools/release_pins.py": "import os\nos.execl('.ci/run', 'run', 'pins')\n"}
+    commit(repository, {"docs/upgrading.md": table, ".gitignore": "dist\n", **parts})
     assert release.main(["0.10.0"]) == 0
     git(repository, "tag", "--delete", "v0.10.0")
     return repository
@@ -235,6 +236,14 @@ def test_after_a_failed_part_the_gate_goes_on_and_the_next_run_is_whole(released
         assert release.main(["--gate"]) == 1
         assert gate_logs(released) == dict.fromkeys(names, attempt)
         assert "the gate FAILED (separate-hosts)" in release.read("dist/gate/summary.txt")
+
+
+def test_the_pins_are_checked_first_and_can_fail_the_gate(released: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PART", '[ "$1" != pins ]')
+    monkeypatch.chdir(released)
+    assert release.main(["--pins"]) == release.main(["--gate"]) == 1
+    summary = release.read("dist/gate/summary.txt")
+    assert summary.startswith("pins ") and "the gate FAILED (pins)" in summary
 
 
 def test_a_failed_part_names_its_seed_and_keeps_its_reports(released, monkeypatch):
