@@ -19,6 +19,7 @@ from tinykraft.log.producer_state import ProducerState
 from tinykraft.log.segment import Segment
 from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from tinykraft.replication.manager import ReplicaManager
+from tinykraft.server.producing.refusals import Refusals
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
 from tinykraft_wire.record.batch import read_header
@@ -139,10 +140,16 @@ def deleted_topics_come_back(patch: pytest.MonkeyPatch) -> None:
 
 
 # Each bug, the fault script that triggers it, and a pattern for the expected violation.
+def a_refused_first_batch_is_overtaken(patch: pytest.MonkeyPatch) -> None:
+    """A partition stores any batch of a producer that it does not know, as in Apache Kafka 4.4."""
+    patch.setattr(Refusals, "check_unknown_producer", lambda *arguments: None)
+
+
 BUGS = [
     (acknowledged_before_it_is_written, "broker-dies-after-answering", "offset|stood at|high watermark"),
     (torn_tail_stays, "broker-dies-within-a-write", "is damaged|stood at|asked|has not got|high watermark|stands at"),
     (producers_are_forgotten, "broker-dies-before-answering", "and again at"),
+    (a_refused_first_batch_is_overtaken, "disk-is-full-for-a-first-batch", "counts as delivered, and is not before"),
     (commit_answered_before_it_is_written, "broker-dies-after-answering", "group .* stands at"),
     (
         metadata_answered_before_it_is_durable,

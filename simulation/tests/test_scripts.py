@@ -16,6 +16,7 @@ from .seeds import seeds
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 # The events that each script must cause, as counted in `Outcome.occurrences`. Without them it would test nothing.
 OCCURRENCES = {
+    "disk-is-full-for-a-first-batch": ("KAFKA_STORAGE_ERROR",),
     "leader-is-cut-off": ("truncation by epoch",),
     "leader-dies-before-answering": ("duplicate answered as one",),
     "leader-dies-while-a-follower-lags": ("ISR shrink", "ISR expand"),

@@ -91,6 +91,11 @@ class ClusterOracle(Oracle):
         self.audit.scan()
         return self.audit.place_of((topic_id, index), value)
 
+    def stored(self, key: Key) -> list[tuple[int, Mapping[int, bytes]]]:
+        self.audit.scan()
+        logs = [disk.logs[key] for disk in self.audit.disks.values() if key in disk.logs]
+        return [] if self.forgiving else [(log.start, log.records) for log in logs]
+
     def leads(self, topic_id: UUID, index: int, host: str) -> bool:
         self.audit.scan()
         partition = self.audit.view.partitions.get((topic_id, index))

@@ -5,14 +5,14 @@ hosts call its methods, which raise InvariantBroken unless these invariants hold
 - an acknowledged or consumed record keeps its offset and content through any crash of the process
 - a power cut (the machine "dies") loses only the end of a log, and no record that was fsynced, was below the recovery point on
   disk, or was written before a clean stop
-- an idempotent producer's record has one offset
+- an idempotent producer's record has one offset, and is in the log if a later batch of that producer is acknowledged
 - each producer's records are in the order in which they were sent (of repeated ones, the first counts)
 - the high watermark that consumers see never decreases, and no consumer reads a record at or above it
 - a group's committed offset is the last acknowledged one or one that was sent later
 - an acknowledged topic, deletion or setting survives every fault
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from uuid import UUID
 
@@ -109,6 +109,7 @@ class Oracle:
     high_watermarks_by_epoch: dict[tuple[UUID, int, int], int] = field(default_factory=dict)  # by topic id, index, leader epoch
     machine_died: bool = False  # whether a machine died, and its broker has not been ready since
     machine_deaths: int = 0
+    host: Host | None = None  # the single broker's, once it has started
 
     def partition(self, topic_id: UUID, index: int) -> Partition:
         return self.partitions.setdefault((topic_id, index), Partition())
@@ -134,6 +135,27 @@ class Oracle:
         for offset, value in enumerate(values, base_offset):
             self.claim((topic_id, index), offset, value)
             partition.acknowledged.add(offset)
+
+    def acknowledged_implicitly(self, topic_id: UUID, index: int, span: range, values: Sequence[bytes]) -> None:
+        """Check that the log has a batch that counts as delivered because a later one was acknowledged at `span.stop`.
+
+        The producer's previously acknowledged records end at `span.start`. The batch then has the guarantees of any other.
+        """
+        if topic_id in self.doomed:
+            return
+        key = (topic_id, index)
+        for start, records in self.stored(key):
+            if start > span.start or records.get(span.stop) != self.partition(*key).known[span.stop]:
+                continue  # the batch may have been deleted since, or this replica lacks the later one too
+            offset = next((offset for offset in span if records.get(offset) == values[0]), None)
+            if offset is None:
+                raise broken(f"{self.where(*key)}: {values[0][:32]!r} counts as delivered, and is not before offset {span.stop}")
+            self.acknowledged(topic_id, index, offset, values)
+
+    def stored(self, key: Key) -> list[tuple[int, Mapping[int, bytes]]]:
+        """Return the log start offset and the values by offset of each replica of a partition, as they are on its disk."""
+        log = read_partitions(self.host.storage.files(), DATA).get(key) if self.host is not None else None
+        return [(log.start, {offset: record.value or b"" for offset, record in log.records.items()})] if log is not None else []
 
     def high_watermark(self, topic_id: UUID, index: int, epoch: int = NO_EPOCH) -> int:
         """Return the highest high watermark that consumers have seen. Later fetches from the leader must not show less."""
@@ -287,6 +309,7 @@ class Oracle:
 
     def started(self, host: Host) -> None:
         """Check that the disk of a broker that has just started has everything that it must have kept."""
+        self.host = host
         logs = read_partitions(host.storage.files(), DATA)
         for key, partition in self.partitions.items():
             topic_id, _ = key

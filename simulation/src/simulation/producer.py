@@ -1,11 +1,13 @@
 """A simulated Kafka producer: sends batches to a topic's partitions, retries them, and reports acknowledgements to the oracle.
 
 Each partition is written by a `Lane`, which has its own producer id if it is idempotent. All lanes share the connection, and each
-has up to `depth` batches in flight. A rejected batch is sent again together with all that followed it, in order. A record's value
-is `producer/number|filler`. Methods that return a `Script` are generators that yield the steps they wait for.
+has up to `depth` batches in flight. A failed batch is sent again together with all that followed it, in order, unless one of
+those has succeeded. Then it counts as delivered, as in librdkafka (``rd_kafka_dr_implicit_ack``). A record's value is
+`producer/number|filler`. Methods that return a `Script` are generators that yield the steps they wait for.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -23,7 +25,7 @@ from tinykraft_wire.protocol.messages.produce import (
 from tinykraft_wire.record.builder import RecordBatchBuilder
 
 from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
-from simulation.script import RETRY_MS, CheckedClient, Script, all_of
+from simulation.script import RETRY_MS, CheckedClient, Script, Step, all_of
 from simulation.world import Simulation
 
 BRIEF = "brief"  # the name prefix of short-lived topics, which are deleted and recreated, and of their producers
@@ -31,6 +33,8 @@ NO_PRODUCER = (-1, -1)  # the producer id and epoch of a producer that is not id
 BY_ID_SINCE = 13  # from this version on, Produce identifies topics by id instead of name
 # The broker does not know the previous batch: it lost the producer's latest batches, or all of them.
 LOST_STATE = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID})
+# A pipelining lane takes a new producer id before one window in so many, since a partition checks no sequence number at first.
+NEW_ID_EVERY = 8
 
 
 class Pace(NamedTuple):
@@ -41,6 +45,7 @@ class Pace(NamedTuple):
     long_every: int
     filler_max: int = 200
     filler_long: int = 30_000
+    gaps_ms: tuple[int, ...] = (0, 0, 1, 10)  # each window draws from these the time between two of its batches
 
 
 class Batch:
@@ -56,6 +61,14 @@ class Batch:
         return [value for _, value in self.records]
 
 
+def _result_of(response: ProduceResponse) -> PartitionProduceResponse:
+    return response.responses[0].partition_responses[0]
+
+
+def _is_success(outcome: Any) -> bool:
+    return isinstance(outcome, ProduceResponse) and not _result_of(outcome).error_code
+
+
 class Lane:
     """Writes to one partition of a producer's topic."""
 
@@ -66,6 +79,7 @@ class Lane:
         self.identity = NO_PRODUCER
         self.next_sequence = 0
         self.waiting = 0  # the number of unacknowledged batches
+        self._acknowledged_end = 0  # the offset after the last acknowledged record
         self._record_number = 0
         self._key_number = 0
         if producer.idempotent:
@@ -76,10 +90,9 @@ class Lane:
         if producer.idempotent:
             yield from self._get_producer_id()
         while not (producer.stopping or producer.is_abandoned()):
-            # A leader accepts any sequence number from an unknown producer, so it could append the second batch after refusing
-            # the first. In a cluster (not `is_alone`), the first batch is therefore sent on its own.
-            depth = producer.depth if self.next_sequence > 0 or producer.is_alone else 1
-            window = [self._batch() for _ in range(producer.rng.randint(1, depth))]
+            size = producer.rng.randint(1, producer.depth)
+            # The first window of a producer id is full, because that is where a batch could overtake another.
+            window = [self._batch() for _ in range(size if self.next_sequence else producer.depth)]
             self.waiting = len(window)
             while window:
                 window = yield from self._send(window)
@@ -90,6 +103,8 @@ class Lane:
                         return
                     yield producer.sleep(*RETRY_MS)
             yield producer.sleep(0, producer.pace.pause_ms_max)
+            if producer.depth > 1 and not producer.rng.randrange(NEW_ID_EVERY):
+                yield from self._get_producer_id()
 
     def _get_producer_id(self) -> Script:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
@@ -115,25 +130,67 @@ class Lane:
         return batch
 
     def _send(self, window: list[Batch]) -> Script:
-        """Send all batches without waiting in between. Returns the first that failed and all later ones, to be sent again."""
+        """Send the batches without waiting for responses in between. Returns those that must be sent again."""
         producer = self.producer
         leader = yield from producer.leader_of(producer.topic_id, self.index)
         if leader is None:
             return window
-        steps = [producer.asked(self._request(batch), version_max=producer.version_max, host=leader.host) for batch in window]
-        outcomes = yield all_of(steps)  # the response to each request, or its failure
+        outcomes = yield self._pipelined(window, leader.host)
+        delivered = max((position + 1 for position, outcome in enumerate(outcomes) if _is_success(outcome)), default=0)
+        failed: list[Batch] = []  # since the last success
         for position, (batch, outcome) in enumerate(zip(window, outcomes, strict=True)):
             code = self._check_response(batch, outcome)
             if code is ErrorCode.NONE:
+                self._conclude(failed, batch, _result_of(outcome).base_offset)
+                failed = []
                 continue
             if code in LOST_STATE and position == 0:  # all earlier batches were acknowledged, so the broker has lost them
                 if not producer.oracle.machine_deaths:  # only a power cut may make a broker forget batches
                     raise broken(f"{self.name}: {code.name}, though no batch before this one was lost")
                 producer.note(f"{self.name}: {code.name}, a new identity")
                 yield from self._restart_sequences(window)
+            elif position < delivered:
+                failed.append(batch)
+                continue
             self._locate_in_log(window[position:])
             return window[position:]
         return []
+
+    def _pipelined(self, window: Sequence[Batch], host: str) -> Step:
+        """Return a step that sends batches one after another, and gives each one's response or failure.
+
+        As soon as one is known to have failed, the rest is not sent, and their outcome is None.
+        """
+        producer = self.producer
+        gap_ms = producer.rng.choice(producer.pace.gaps_ms) if len(window) > 1 else 0
+        arrived: list[Any] = []
+
+        def send(batch: Batch, resume: Callable[[Any], None]) -> None:
+            def done(outcome: Any) -> None:
+                arrived.append(outcome)
+                resume(outcome)
+
+            if all(map(_is_success, arrived)):
+                producer.asked(self._request(batch), version_max=producer.version_max, host=host)(done)
+            else:
+                resume(None)
+
+        def send_after(delay_ms: int, batch: Batch) -> Step:
+            if not delay_ms:
+                return partial(send, batch)
+            return lambda resume: producer.simulation.later(delay_ms, partial(send, batch, resume))
+
+        return all_of([send_after(position * gap_ms, batch) for position, batch in enumerate(window)])
+
+    def _conclude(self, failed: Sequence[Batch], batch: Batch, offset: int) -> None:
+        """Take the success of `batch` at this offset as an acknowledgement of the batches that failed before it."""
+        producer, span = self.producer, range(self._acknowledged_end, offset)
+        for earlier in failed:
+            producer.note(f"{self.name}: {len(earlier.records)} records count as delivered before {offset}")
+            producer.written += len(earlier.records)
+            producer.implied += 1
+            producer.oracle.acknowledged_implicitly(producer.topic_id, self.index, span, earlier.values)
+        self._acknowledged_end = offset + len(batch.records)
 
     def _locate_in_log(self, window: Sequence[Batch]) -> None:
         """Note where the log already has unacknowledged batches, to count the retries that the broker then deduplicates."""
@@ -168,7 +225,7 @@ class Lane:
         if not isinstance(outcome, ProduceResponse):
             producer.routes.doubt(producer.topic_id, self.index)  # marks the cached leader as stale
             return ErrorCode.NETWORK_EXCEPTION
-        response = outcome.responses[0].partition_responses[0]
+        response = _result_of(outcome)
         code = error_of(response.error_code)
         if code in STALE_METADATA:
             self._update_leader(response)
@@ -233,6 +290,7 @@ class Producer(CheckedClient):
         self.refused: dict[ErrorCode, int] = {}  # how often each error was returned
         # Batches that were sent again, were already in the log, and were acknowledged with their first offset.
         self.duplicates = 0
+        self.implied = 0  # batches that failed, and count as delivered because a later one succeeded
         self.lanes = [Lane(self, index) for index in range(partitions)]
         for lane in self.lanes:
             self.spawn(lane.run())

@@ -214,6 +214,8 @@ class Scenario:
         if self.team is not None:
             occurrences |= +self.team.occurred
         occurrences["duplicate answered as one"] = sum(producer.duplicates for producer in self.producers)
+        if implied := sum(producer.implied for producer in self.producers):
+            occurrences["batch acknowledged by a later one"] = implied
         for producer in self.producers:
             for code, count in producer.refused.items():
                 occurrences[code.name] = occurrences.get(code.name, 0) + count

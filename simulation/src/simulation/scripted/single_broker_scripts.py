@@ -1,13 +1,15 @@
-"""Fault scripts that crash a single simulated broker at dangerous moments.
+"""Fault scripts that crash a single simulated broker, or fill its disk, at dangerous moments.
 
 The scripts assert nothing. `run.oracle` records what the clients were told, and checks after a restart what has survived.
 """
 
 from simulation.disk_view import checkpoint
 from simulation.oracle import RECOVERY_POINTS
+from simulation.producer import Pace, Producer
 from simulation.scripted.scenario import TOPIC, ScriptedScenario
 
 TORN_BYTES = 40  # less than the header of a batch
+GAP_MS = 1000  # between two pipelined batches: long enough for the broker to notice that its disk has space again
 
 
 def broker_dies_after_answering(run: ScriptedScenario) -> None:
@@ -44,6 +46,32 @@ def broker_dies_within_a_write(run: ScriptedScenario) -> None:
     run.kill(broker)
 
 
+def disk_is_full_for_a_first_batch(run: ScriptedScenario) -> None:
+    """Refuse a new producer's first batch, and have space again for its next ones, which it sends before it hears of that."""
+    [broker] = run.hosts
+    topic_id, _ = run.partition
+    broker.storage.capacity_bytes = 0  # so that deleting files makes no room either
+    pace = Pace(records_max=4, pause_ms_max=400, long_every=300, gaps_ms=(GAP_MS,))
+    producer = Producer(
+        run.simulation,
+        run.oracle,
+        "newcomer",
+        broker.name,
+        topic=TOPIC,
+        topic_id=topic_id,
+        partitions=1,
+        idempotent=True,
+        depth=3,
+        pace=pace,
+    )
+    run.producers.append(producer)
+    run.wait_until("the first batch is sent", lambda: producer.unanswered)
+    run.wires.part(broker.name, producer.name)  # holds back the responses
+    run.let_pass(GAP_MS // 2)
+    broker.storage.capacity_bytes = None
+    run.let_pass(2 * GAP_MS)
+
+
 def power_fails(run: ScriptedScenario) -> None:
     """Cut the power. Topics, and records below the recovery point, must survive."""
     [broker] = run.hosts
@@ -68,6 +96,7 @@ SCRIPTS = (
     broker_dies_after_answering,
     broker_dies_before_answering,
     broker_dies_within_a_write,
+    disk_is_full_for_a_first_batch,
     power_fails,
     power_fails_after_a_clean_stop,
 )
