@@ -66,7 +66,9 @@ def test_a_refused_first_batch_is_not_overtaken(ours, make_project):
         refusal = proxy.refuse(topic.name, hold_seconds=0.5)
         Producer(project.cluster).send(topic, records)
         with closing(Reader(project.cluster, topic)) as reader:
-            stored = reader.read()
+            stored = []
+            while not reader.at_end:
+                stored += reader.read()
     assert (refusal.hits, refusal.overtaken) == (1, 0)
     assert [record.value for record in stored] == [record.value for record in records]
 
