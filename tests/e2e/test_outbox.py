@@ -54,6 +54,12 @@ views.place(RequestFactory().post("/orders", {{"item": "{item}"}}))
 """
 # Makes the view raise after it has written the event, so that the transaction rolls back.
 FAILS = "views.JsonResponse = None"
+LOSE_UNSENT = """
+from django.utils import timezone
+from servicekit.outbox.models import OutboxEvent
+
+OutboxEvent.objects.filter(sent_at=None).update(sent_at=timezone.now())
+"""
 DJANGO_6 = "6.1.4"
 # A Celery app as Celery's own guide for Django makes it, and a task with a route.
 CELERY = {
@@ -136,6 +142,13 @@ class Shop:
         with closing(sqlite3.connect(self._directory / "db.sqlite3")) as connection:
             return [item for (item,) in connection.execute("SELECT item FROM orders_parcel ORDER BY id")]
 
+    def resend_lost_events(self) -> str:
+        """Run the script of the upgrade notes on a copy of the topic, and return its output."""
+        section = PAGE.with_name("upgrading.md").read_text("utf-8").partition("### Find a lost event")[2]
+        script = re.search(r"^```python\n(.*?)^```", section, re.DOTALL | re.MULTILINE)[1]
+        (self._directory / "orders.txt").write_text("".join(f"{json.dumps(event)}\n" for event in self.events()))
+        return self.manage("shell", "-c", script)
+
     def topics(self) -> set[str]:
         return set(AdminClient({"bootstrap.servers": self._kafka}).list_topics(timeout=30).topics)
 
@@ -204,6 +217,15 @@ def test_guide_gives_a_new_project_exactly_once_events_despite_crashes(shop: Sho
         ("order.placed", "2", "coffee"),
     ]
     assert events[0] == events[1]
+
+    # An earlier release marked an event as sent that Kafka had refused. The upgrade notes find it, and have it sent.
+    assert shop.place("cocoa") == 0
+    shop.manage("shell", "-c", LOSE_UNSENT)
+    printed = shop.resend_lost_events()
+    assert re.findall(r"^missing: \S+ (.*)$", printed, re.MULTILINE) == ["order.placed 3"]
+    with shop.worker():
+        wait_until(lambda: "cocoa" in shop.parcels(), "the lost parcel")
+    assert len(shop.events()) == len(events) + 1
 
 
 @pytest.fixture

@@ -193,6 +193,27 @@ def test_database_restored_from_an_older_copy_is_reported_and_repaired(board: Em
     wait_until(lambda: not noticed(board), "the warning to end")
 
 
+def test_events_that_were_marked_as_sent_but_lost_are_reported_and_repaired(board: EmbeddedBoard) -> None:
+    """This is what the upgrade notes advise. A trigger marks each new event as sent, so that it never reaches Kafka."""
+    edited, deleted = (wait_until_projected(board, board.post("before")["id"]) for _ in range(2))
+    with closing(sqlite3.connect(board.layout.database_file(SERVICES["article"]), timeout=30)) as database:
+        mark_as_sent = "UPDATE outbox_event SET sent_at = created_at WHERE id = NEW.id"
+        database.execute(f"CREATE TRIGGER lose AFTER INSERT ON outbox_event BEGIN {mark_as_sent}; END")
+        try:
+            created = board.post()["id"]
+            board.made("article", "PATCH", f"articles/{edited}", {"title": "after"})
+            board.made("article", "DELETE", f"articles/{deleted}")
+        finally:
+            database.execute("DROP TRIGGER lose")
+    board.like(created, 1)  # A later event of the same key is stored.
+    found = differences(board)
+    assert all(article_id in found for article_id in (created, edited, deleted))
+    board.must("republish")
+    wait_until_projected(board, created, likes=1)
+    assert board.made("read-view", "GET", f"articles/{edited}")["title"] == "after"
+    assert board.call("read-view", "GET", f"articles/{deleted}").status_code == 410
+
+
 def test_delayed_notifications_are_named_and_then_waited_for(board: EmbeddedBoard, valkey: "Redis") -> None:
     """A worker that has died while it lagged leaves this heartbeat. The service withholds its texts until that expires."""
     heartbeat = "behind dead-worker"
