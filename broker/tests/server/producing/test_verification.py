@@ -311,3 +311,19 @@ def test_invalid_acks_are_refused_after_the_verification(node: Node, client: Cli
     client.send(request(records(), acks=2), ADDING)
     coordinator.answer("NONE")
     assert (errors(client, ADDING), node.partition("t").log.log_end_offset) == (["INVALID_REQUIRED_ACKS"], 0)
+
+
+@pytest.mark.parametrize("version", [VERIFYING, ADDING])
+def test_no_batch_overtakes_a_first_one_that_was_refused_before_its_verification(
+    node: Node, client: Client, coordinator: Coordinator, version: int
+) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(node.partition("t"), "leader", None)
+        client.send(request(records(0)), version)
+        node.pass_time(1)
+    for sequence in (1, 0):
+        client.send(request(records(sequence)), version)
+        coordinator.answer("NONE")
+    client.send(request(records(1)), version)
+    node.pass_time(1)
+    assert errors(client, version) == ["NOT_LEADER_OR_FOLLOWER"] * 2 + ["NONE"] * 2
