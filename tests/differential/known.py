@@ -113,6 +113,17 @@ KNOWN = (
         "Test on Kafka too.",
     ),
     Known(
+        "No batch overtakes a [refused one](reliability.md#a-refused-first-batch) of its idempotent producer.",
+        "It can overtake the first, which librdkafka then reports as delivered.",
+        "Check that each delivery report has an offset.",
+        kinds=(
+            "Produce *error_code: NONE on Kafka, NOT_ENOUGH_REPLICAS here",
+            "Produce *error_code: OUT_OF_ORDER_SEQUENCE_NUMBER on Kafka, NOT_ENOUGH_REPLICAS here",
+        ),
+        when=lambda difference: max(_sent(difference, "base_sequence"), default=0) > 0,
+        reason="A bug in Kafka (KAFKA-15591), which loses acknowledged records (ADR 0201).",
+    ),
+    Known(
         "A share group reads an [added partition](broker.md#bugs-of-apache-kafka-43) from its start.",
         "With `latest`, it skips the first records.",
         "Set `share.auto.offset.reset=earliest`.",
