@@ -62,8 +62,7 @@ class RelayRows:
     def _read(self, *, are_tasks: bool | None) -> list[OutboxEvent]:
         rows = refusals.sendable(BATCH_ROWS, self._alias, tasks=are_tasks, bytes_max=BATCH_BYTES)
         if not are_tasks:  # Tasks alone are sent in the background, and do not pace the relay.
-            # On SQLite, a damaged row can have a value of any type.
-            self.is_batch_full = sum(len(row.value) for row in rows if isinstance(row.value, Sized)) >= BATCH_BYTES
+            self.is_batch_full = sum(_size(row.value) for row in rows) >= BATCH_BYTES
         return rows
 
     def mark(self, delivery: Delivery, positions: RelayPositions | None = None) -> None:
@@ -100,6 +99,10 @@ class RelayRows:
     def warning(self) -> str | None:
         """Describe the single events that were refused, if there are any."""
         return _describe([refusal for refusal in self._refused if refusal.error not in refusals.OF_TOPIC])
+
+
+def _size(value: object) -> int:
+    return len(value) if isinstance(value, Sized) else 0  # On SQLite, a damaged row can have a value of any type.
 
 
 def _describe(refused: Sequence[refusals.Refused]) -> str | None:
