@@ -90,6 +90,32 @@ def test_large_refused_rows_leave_room_for_other_rows(relay: Relay, broker: Fake
     assert [sent.key for sent in broker.log] == ["refused 0", "refused 1", "new"]
 
 
+def test_topics_take_turns_in_a_full_batch(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(relay_rows, "BATCH_BYTES", 100)
+    for number in range(5):
+        write(f"large {number}", "x" * 60)
+    OutboxEvent.objects.create(topic="other-topic", key="small", value=b"x")
+    relay.drain_once()
+    assert [sent.key for sent in broker.log] == ["large 0", "large 1", "small"]
+
+
+def test_large_events_of_a_failing_topic_do_not_fill_the_next_batch(
+    relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(relay_rows, "BATCH_ROWS", 5)
+    monkeypatch.setattr(relay_rows, "BATCH_BYTES", 100)
+    monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0,))
+    broker.refuse = lambda sent: TIMED_OUT if sent.topic == "article-topic" else None
+    for number in range(10):
+        write(f"{number}", "x" * 40)
+    OutboxEvent.objects.create(topic="other-topic", key="healthy", value=b"x")
+    for _ in range(2):
+        relay._run_once(threading.Event())
+    assert [sent.key for sent in broker.log] == ["healthy"]
+    broker.refuse = lambda sent: None
+    assert [relay._run_once(threading.Event()) for _ in range(5)] == [3, 3, 3, 1, 0]
+
+
 def test_a_backlog_of_large_events_is_not_loaded_at_once(relay: Relay) -> None:
     for number in range(40):
         write(f"{number}", "x" * 900_000)

@@ -25,6 +25,11 @@ class FailingTopics:
     def __init__(self) -> None:
         self._failing_since: dict[str, float] = {}
 
+    @property
+    def names(self) -> list[str]:
+        """The topics for which the last delivery has failed."""
+        return list(self._failing_since)
+
     def refuse_stuck_rows(self, events: Sequence[OutboxEvent], delivery: Delivery, producer: Any, *, is_stopping: bool) -> None:
         """Add the rows of topics that keep failing to `delivery.refused`, unless the cluster is down or the relay is stopping."""
         now = time.monotonic()

@@ -143,7 +143,9 @@ class Relay:
         Tasks that take longer than `task_wait_seconds` to be sent are marked by a later call. Raises DeliveryFailed after a
         temporary error, a timeout or the loss of the lease; finished rows are marked nevertheless.
         """
-        events, task_rows = self._rows.read_unsent(is_sending_tasks=self._tasks.is_busy, are_events_failing=self._failures > 0)
+        events, task_rows = self._rows.read_unsent(
+            is_sending_tasks=self._tasks.is_busy, are_events_failing=self._failures > 0, failing_topics=self._failing_topics.names
+        )
         if not (events or task_rows or self._tasks.is_busy):
             return 0
         crash_points.reach("outbox.before-send")  # A test can have the process killed here.

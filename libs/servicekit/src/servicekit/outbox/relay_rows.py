@@ -3,7 +3,7 @@
 A row holds an event or a Celery task. One that could not be sent may be marked as refused, and is retried later (`refusals`).
 """
 
-from collections.abc import Sequence, Sized
+from collections.abc import Collection, Sequence, Sized
 from datetime import timedelta
 
 from django.db import connections, transaction
@@ -35,16 +35,23 @@ class RelayRows:
         self._refused: list[refusals.Refused] = []
         self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"}, alias)
 
-    def read_unsent(self, *, is_sending_tasks: bool, are_events_failing: bool) -> tuple[list[OutboxEvent], list[OutboxEvent]]:
-        """Return the next events and the next tasks. While one kind is stuck, it must not crowd the other out of the batch."""
+    def read_unsent(
+        self, *, is_sending_tasks: bool, are_events_failing: bool, failing_topics: Collection[str] = ()
+    ) -> tuple[list[OutboxEvent], list[OutboxEvent]]:
+        """Return the next events and the next tasks. While one kind is stuck, it must not crowd the other out of the batch.
+
+        Nor must the large events of `failing_topics` crowd out those of other topics.
+        """
+        if not self.is_batch_full:  # Small events need no help: a whole batch of them is soon refused (`FailingTopics`).
+            failing_topics = ()
         if is_sending_tasks:  # The previous tasks are still being sent, so read only events.
-            return self._read_events(), []
+            return self._read(are_tasks=False, failing_topics=failing_topics), []
         # An idle relay runs only this query, which is much cheaper without the ORM.
         if not plain_sql.rows(_ANY_UNSENT_ROW, using=self._alias):
             self.forget_refused()
             return [], []
         if are_events_failing:  # They may pile up, so tasks get a limit of their own.
-            events, task_rows = self._read_events(), self.read_tasks()
+            events, task_rows = self._read(are_tasks=False, failing_topics=failing_topics), self.read_tasks()
         else:
             rows = self._read(are_tasks=None)
             events = [row for row in rows if row.topic != tasks.QUEUE]
@@ -53,14 +60,11 @@ class RelayRows:
             self._refused = refusals.summary(self._alias)
         return events, task_rows
 
-    def _read_events(self) -> list[OutboxEvent]:
-        return self._read(are_tasks=False)
-
     def read_tasks(self) -> list[OutboxEvent]:
         return self._read(are_tasks=True)
 
-    def _read(self, *, are_tasks: bool | None) -> list[OutboxEvent]:
-        rows = refusals.sendable(BATCH_ROWS, self._alias, tasks=are_tasks, bytes_max=BATCH_BYTES)
+    def _read(self, *, are_tasks: bool | None, failing_topics: Collection[str] = ()) -> list[OutboxEvent]:
+        rows = refusals.sendable(BATCH_ROWS, self._alias, tasks=are_tasks, bytes_max=BATCH_BYTES, failing_topics=failing_topics)
         if not are_tasks:  # Tasks alone are sent in the background, and do not pace the relay.
             self.is_batch_full = sum(_size(row.value) for row in rows) >= BATCH_BYTES
         return rows
