@@ -60,6 +60,12 @@ from servicekit.outbox.models import OutboxEvent
 
 OutboxEvent.objects.filter(sent_at=None).update(sent_at=timezone.now())
 """
+PUBLISH_LATER = """
+from servicekit.outbox import NewEvent, publish, unit_of_work
+
+with unit_of_work():
+    publish(NewEvent("order.paid", 3, {}, topic="orders"))
+"""
 DJANGO_6 = "6.1.4"
 # A Celery app as Celery's own guide for Django makes it, and a task with a route.
 CELERY = {
@@ -221,11 +227,17 @@ def test_guide_gives_a_new_project_exactly_once_events_despite_crashes(shop: Sho
     # An earlier release marked an event as sent that Kafka had refused. The upgrade notes find it, and have it sent.
     assert shop.place("cocoa") == 0
     shop.manage("shell", "-c", LOSE_UNSENT)
+    shop.manage("shell", "-c", PUBLISH_LATER)
+    with shop.worker() as worker:
+        wait_until(lambda: len(shop.events()) > len(events), "a later event of the same key")
+        worker.send_signal(signal.SIGTERM)  # It releases its lease, so that the next worker need not wait.
+        worker.wait(TIMEOUT_S)
     printed = shop.resend_lost_events()
     assert re.findall(r"^missing: \S+ (.*)$", printed, re.MULTILINE) == ["order.placed 3"]
     with shop.worker():
         wait_until(lambda: "cocoa" in shop.parcels(), "the lost parcel")
-    assert len(shop.events()) == len(events) + 1
+        wait_until(lambda: shop.events()[-1]["type"] == "order.paid", "the key's newest event to be its last record again")
+    assert {event["subject"] for event in shop.events()[len(events) :]} == {"3"}
 
 
 @pytest.fixture

@@ -6,6 +6,7 @@ It prints the offset of its first record, and exits when its standard input clos
 import sys
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from tinykraft_wire.client.delivery_reports import delivery_error
 
 from board_cli.deployment import kafka_clients
 
@@ -31,8 +32,8 @@ def write_orders(producer: Producer, topic: str) -> int:
         producer.produce(topic, order.encode(), partition=0, on_delivery=lambda *answer: answers.append(answer))
     if producer.flush(TIMEOUT_SECONDS):
         raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
-    for error, _ in answers:
-        if error is not None:
+    for answer in answers:
+        if (error := delivery_error(*answer)) is not None:
             raise KafkaException(error)
     return answers[0][1].offset() or 0
 

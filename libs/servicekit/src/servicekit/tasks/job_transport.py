@@ -26,7 +26,7 @@ class Channel(confluentkafka.Channel):
         try:
             produce_and_wait(producer, topic, value=dumps(message).encode())  # type: ignore[no-untyped-call]
         except KafkaException:
-            del self._kafka_producers[topic]  # After a fatal error it would refuse every task.
+            self._kafka_producers.pop(topic, None)  # After a fatal error it would refuse every task.
             raise
 
     def _get_and_deliver(self, queue: str, callback: Callable[[dict[str, Any], str], None]) -> None:

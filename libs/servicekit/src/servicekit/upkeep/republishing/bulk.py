@@ -74,7 +74,7 @@ class BulkSender:
         # Read the history of partition counts only once: it covers every key in the log, and a reread could fail in a failover.
         self._partitioner.refresh(producer, {topic for topic, _ in starts})
         self._last_messages: dict[Partition, Message] = {}
-        self._is_in_order = True
+        self._is_confirmed = True
         # Every record has a header with its outbox row's id, by which a restored older database is detected. These records have
         # no rows, so they share the id of a row that is created, counted as sent, and deleted.
         with unit_of_work():
@@ -87,7 +87,7 @@ class BulkSender:
         }
 
     def prepare(self) -> None:
-        self._is_in_order = True
+        self._is_confirmed = True
 
     def send(self, rows: Sequence[OutboxEvent], changed_keys: set[str]) -> list[OutboxEvent]:
         """Send the unsaved rows whose keys have only redundant events, and return the others, which belong in the outbox."""
@@ -106,20 +106,20 @@ class BulkSender:
             else:
                 self._producer.produce(row.topic, bytes(row.value), key, number, headers=headers, on_delivery=self._on_report)
         if self._producer.flush(LOCKED_SECONDS):  # Some events are still in flight, and may land after the rows are unlocked.
-            self._is_in_order = False
+            self._is_confirmed = False
         return outbox_rows
 
     def _on_report(self, error: KafkaError | None, message: Message) -> None:
         if delivery_error(error, message) is None:
             self._last_messages[str(message.topic()), int(message.partition() or 0)] = message
         else:
-            self._is_in_order = False
+            self._is_confirmed = False
 
     def confirm(self) -> bool:
         """Wait for all outcomes. Return False if an event may be lost, or was so late that it may follow a newer one."""
         if self._producer.flush(marks.FLUSH_SECONDS):  # returns the number of events that are still in flight
             raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
-        return self._is_in_order
+        return self._is_confirmed
 
     def record_positions(self) -> None:
         """Store the offset of each partition's last event, as the outbox relay does, so that its loss from the log is noticed."""
