@@ -7,11 +7,12 @@ import time
 from collections import Counter, deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
+from functools import partial
 from pathlib import Path
 from threading import Event
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from kafka import KafkaConsumer
 from peers.java import PROGRAM_FLAGS, compiled, java, streams_jars
@@ -144,6 +145,17 @@ def test_stopped_share_group_has_its_lag(target, make_topic):
     assert (progress.status, progress.lag) == (Status.NO_MEMBERS, lag_before + 40)
 
 
+def has_coordinator(consumer):
+    """A new Apache Kafka can name a coordinator that does not know of its role yet."""
+    try:
+        consumer.committed([TopicPartition("orders", 0)], TIMEOUT_SECONDS)
+    except KafkaException as error:
+        if error.args[0].code() != KafkaError.NOT_COORDINATOR:
+            raise
+        return False
+    return True
+
+
 @pytest.mark.parametrize("name", soak_after(1, ["ours", "apache_kafka"]))
 def test_user_with_few_rights_gets_a_snapshot_that_names_what_was_denied(name, tmp_path):
     with guarded(name) as broker:
@@ -153,7 +165,7 @@ def test_user_with_few_rights_gets_a_snapshot_that_names_what_was_denied(name, t
         write(Producer(broker.settings("admin")), "orders", 20)
         for group in ("billing", "secret"):
             with closing(Consumer(broker.settings("admin") | {"group.id": group})) as consumer:
-                consumer.committed([TopicPartition("orders", 0)], TIMEOUT_SECONDS)  # This waits for the coordinator.
+                wait_until(partial(has_coordinator, consumer), "the group's coordinator")
                 consumer.commit(offsets=[TopicPartition("orders", 0, 1), TopicPartition("hidden", 0, 0)], asynchronous=False)
         producer.init_transactions(TIMEOUT_SECONDS)
         producer.begin_transaction()

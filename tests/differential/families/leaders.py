@@ -57,6 +57,7 @@ class Leaders(Records):
         data = [{"index": 0, "records": [batch(1, attributes=TRANSACTIONAL, base_sequence=0, **producer)]}]
         request = {"acks": -1, "timeout_ms": TIMEOUT_MS, "topic_data": [self.named(TOPIC) | {"partition_data": data}]}
         answer = self.send("Produce", [12, 13], node=self.node(0), **request, **named)
+        self.note_negative_offset()
         self.move_leader()
         if succeeded(answer) and find(answer, "base_offset"):
             self.send("EndTxn", [5], committed=self.chance(), **producer, **named)

@@ -55,6 +55,10 @@ class Records(Family):
     def offset(self, partition: int) -> int:
         return self.pick(0, self.ends[partition], self.random.randint(0, self.ends[partition] + 1))
 
+    def note_negative_offset(self) -> None:
+        """Call it after each Produce request, in which a mutation may have made a record's offset delta negative."""
+        self.has_negative_offset |= min(find(self.sent.values, "offset_delta"), default=0) < 0
+
     @action(8)
     def produce(self) -> None:
         index, count = self.pick(*PARTITIONS), self.pick(1, 2, 3)
@@ -70,7 +74,7 @@ class Records(Family):
         topics = [self.named(TOPIC) | {"partition_data": [{"index": index, "records": [written]}]}]
         acks = self.pick(0, *[1, -1] * 6)
         answer = self.send("Produce", exact=rolls, node=self.node(index), acks=acks, timeout_ms=TIMEOUT_MS, topic_data=topics)
-        self.has_negative_offset |= min(find(self.sent.values, "offset_delta"), default=0) < 0
+        self.note_negative_offset()
         self.may_have_rolled |= rolls or "timestamp" in self.sent.change
         if succeeded(answer):
             self.ends[index] = max([self.ends[index], *(offset + count for offset in find(answer, "base_offset"))])
