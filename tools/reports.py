@@ -25,16 +25,23 @@ class Outcome:
     collected: bool = True
     # pytest's exit status, or None after a timeout.
     exit_status: int | None = 0
+    suite_name: str = ""
 
     @property
     def is_empty(self) -> bool:
         """Whether no test was selected, and nothing went wrong."""
         return not self.times and not self.failures
 
+    @property
+    def slowest(self) -> dict[str, float]:
+        """The seconds of its slowest tests, beginning with the slowest."""
+        names = sorted(self.times, key=self.times.__getitem__, reverse=True)
+        return {name: self.times[name] for name in names[:SLOWEST_SHOWN]}
+
 
 def read(suite: Suite, report: Path) -> Outcome:
     """Parse a suite's JUnit file. The outcome is empty if pytest ended before writing it."""
-    outcome = Outcome()
+    outcome = Outcome(suite_name=suite.name)
     for case in ElementTree.parse(report).iter("testcase") if report.exists() else ():
         name = f"{suite.name}: {case.get('classname', '')}::{case.get('name', '')}"
         outcome.times[name] = float(case.get("time", 0))
@@ -68,14 +75,25 @@ def abridged(not_run: list[str]) -> list[str]:
     return lines
 
 
+def print_times(outcomes: list[Outcome]) -> None:
+    """Print the slowest tests of each suite, and then the seconds of each suite. Both lists begin with the slowest suite."""
+    ran = [outcome for outcome in outcomes if not outcome.is_empty]
+    ran.sort(key=lambda outcome: outcome.seconds, reverse=True)
+    print("\n== the slowest tests ==")
+    for outcome in ran:
+        for name, seconds in outcome.slowest.items():
+            print(f"{seconds:7.1f} s  {name}")
+        print()
+    print("== the seconds of each suite ==")
+    for outcome in ran:
+        print(f"{outcome.seconds:7.1f} s  {outcome.suite_name}")
+
+
 def summarize(outcomes: list[Outcome], remark: str, *, require_all: bool) -> bool:
     """Print the summary, ending in `N passed, N failed`, and return whether all passed. `require_all` fails skipped tests."""
-    times = {name: seconds for outcome in outcomes for name, seconds in outcome.times.items()}
     failures = [name for outcome in outcomes for name in outcome.failures]
     not_run = [name for outcome in outcomes for name in outcome.not_run]
-    print("\n== the slowest tests ==")
-    for name in sorted(times, key=times.__getitem__, reverse=True)[:SLOWEST_SHOWN]:
-        print(f"{times[name]:7.1f} s  {name}")
+    print_times(outcomes)
     print("\n== summary ==")
     for name in failures:
         print(f"FAILED  {name}")

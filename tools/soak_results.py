@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from reports import SLOWEST_SHOWN, Outcome
+from reports import Outcome
 
 
 class GitError(Exception):
@@ -50,8 +50,7 @@ class SoakResults:
         return latest
 
     def add(self, suite: str, seed: int, outcome: Outcome) -> None:
-        slowest = dict(sorted(outcome.times.items(), key=lambda item: -item[1])[:SLOWEST_SHOWN])
-        entry = {"suite": suite, "seed": seed, "outcome": dataclasses.asdict(outcome) | {"times": slowest}}
+        entry = {"suite": suite, "seed": seed, "outcome": dataclasses.asdict(outcome) | {"times": outcome.slowest}}
         self._directory.mkdir(parents=True, exist_ok=True)
         with (self._directory / f"{self.version}.jsonl").open("a", encoding="utf-8") as file:
             # The line break comes first, so that a line that a crash has cut off does not spoil the next one.

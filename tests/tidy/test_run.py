@@ -86,6 +86,7 @@ def test_last_line_has_the_counts_and_test_times_are_saved(runner: types.ModuleT
     lines = capsys.readouterr().out.splitlines()
     assert lines[-1] == "3 passed, 0 failed"
     assert lines[lines.index("== the slowest tests ==") + 1].endswith(" s  good: good.test_waits::test_waits")
+    assert lines[lines.index("== the seconds of each suite ==") + 1].endswith(" s  good")
     assert 'name="test_waits" time="' in (runner.ROOT / "dist/tests/good.xml").read_text()
 
 
@@ -189,6 +190,27 @@ def test_coverage_lists_the_untested_branches_of_the_named_suites(runner: types.
     # Together, the two suites take both branches. The second run does not count what the first one has executed.
     assert missing("--coverage", "good", "slow") == {"slow/src/sign.py": "1-4"}
     assert missing("good", "--coverage") == {"good/src/sign.py": "2->4"}
+
+
+def test_summary_has_the_seconds_of_each_suite_and_its_ten_slowest_tests(capsys):
+    many = {f"long: test_{number}": float(number) for number in range(12)}
+    outcomes = [
+        run_tests.reports.Outcome(suite_name="short", passed=1, seconds=2.5, times={"short: test_one": 0.5}),
+        run_tests.reports.Outcome(suite_name="unselected", seconds=1.0),
+        run_tests.reports.Outcome(suite_name="long", passed=12, seconds=70.0, times=many),
+    ]
+    assert run_tests.reports.summarize(outcomes, "done", require_all=False)
+    assert [line.strip() for line in capsys.readouterr().out.splitlines() if line] == [
+        "== the slowest tests ==",
+        *(f"{number}.0 s  long: test_{number}" for number in range(11, 1, -1)),
+        "0.5 s  short: test_one",
+        "== the seconds of each suite ==",
+        "70.0 s  long",
+        "2.5 s  short",
+        "== summary ==",
+        "done",
+        "13 passed, 0 failed",
+    ]
 
 
 def test_many_tests_that_are_skipped_for_one_reason_take_few_lines(capsys: pytest.CaptureFixture[str]) -> None:
