@@ -31,8 +31,9 @@ PINS_SCRIPT = "tools/release_pins.py"
 
 @dataclass(frozen=True)
 class Part:
-    """A call of `.ci/run`. With a suite, it runs only the soak tests that `tests` selects, an expression for pytest's `-k`.
+    """A call of `.ci/run`, which by default runs the checks and the full tier.
 
+    With a suite, it runs only the soak tests that `tests` selects, an expression for pytest's `-k`.
     With a script, the gate's own Python runs that instead, so that `.ci/run` still chooses the Python of the clone's environment.
     """
 
@@ -45,7 +46,7 @@ class Part:
     def command(self) -> list[str]:
         if self.script:
             return [sys.executable, self.script]
-        return [".ci/run", "--soak", self.suite, "-k", self.tests] if self.suite else [".ci/run"]
+        return [".ci/run", "--soak", self.suite, "-k", self.tests] if self.suite else [".ci/run", "--full"]
 
 
 def parts(last: Release) -> list[Part]:

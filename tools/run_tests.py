@@ -1,8 +1,8 @@
-"""`./board test`: runs each test suite of a tier (quick, full or soak) as a separate pytest process, and sums up the results.
+"""`./board test`: runs each test suite of a tier (quick, ci, full or soak) as a separate pytest process, and sums up the results.
 
 CPU-bound suites run first, then those that wait for real processes and clocks, several of one kind at a time. They share no port
-(`tinykraft.testing.ports`), directory or database. In the full tier, the simulation runs beside them all at the lowest priority.
-No test is retried.
+(`tinykraft.testing.ports`), directory or database. In the ci and full tiers, the simulation runs beside them all at the lowest
+priority. No test is retried.
 
 A suite without a directory or without tests fails. With BOARD_REQUIRE_ALL=1 (set by .ci/run), so does every skipped test. See
 `suites` for the list of suites, `tiers` for the selection of tests, `reports` for the summary, and `soak_results` for resuming a
@@ -29,13 +29,15 @@ import reports
 from board_cli.services import ROOT
 from isolation import isolated_environment
 from soak_results import GitError, Result, SoakResults
-from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
+from suites import CI, FULL, QUICK, SOAK, SUITES, TIERS, Suite
 
-USAGE = """usage: ./board test [--quick | --full | --soak] [--coverage] [SUITE…] [pytest's options]
+USAGE = """usage: ./board test [--quick | --ci | --full | --soak] [--coverage] [SUITE…] [pytest's options]
 
   --quick   the default: every part once, with nothing but Python
-  --full    every distinct test. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports what lacks them
-            as not run. The default when a suite or, by -k, a test is named
+  --ci      also the slower unit tests, and one real run of each kind of system; .ci/run runs this for every change.
+            Needs Java, PostgreSQL, Chromium, Node.js and Docker, and reports what lacks them as not run
+  --full    every distinct test: also the guides, the drills, older formats, planted bugs, Firefox and Wine.
+            The default when a suite or, by -k, a test is named
   --soak    all that, the remaining seeds and long runs, in random order and with a fresh seed; BOARD_SEED=N
             repeats one. Each suite's result is recorded for the commit in dist/soak, and a run that was stopped
             continues with the suites that have not passed. A suite that is named always runs
@@ -45,7 +47,7 @@ USAGE = """usage: ./board test [--quick | --full | --soak] [--coverage] [SUITE�
 
 What each suite said, and the time of every test, is kept in dist/tests. CONTRIBUTING.md says how long each tier takes.
 """
-SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, FULL: 45 * 60, SOAK: 2 * 60 * 60}
+SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, CI: 30 * 60, FULL: 45 * 60, SOAK: 2 * 60 * 60}
 END_SECONDS = 30
 LOWEST_PRIORITY = 19
 POLL_SECONDS = 0.1
@@ -83,7 +85,7 @@ class Plan:
 
     def in_background(self, suite: Suite) -> bool:
         """Whether the suite takes no lane, and gets only the CPU time that no other process wants."""
-        return suite.background and self.tier == FULL and not self.live
+        return suite.background and self.tier in (CI, FULL) and not self.live
 
     def runs_alone(self, suite: Suite) -> bool:
         """Whether the suite's tests of this tier need the whole machine."""

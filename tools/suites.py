@@ -1,4 +1,4 @@
-"""Lists the test suites of `./board test`, and the three tiers (quick, full, soak). Each tier includes the ones before it.
+"""Lists the test suites of `./board test`, and the four tiers (quick, ci, full, soak). Each tier includes the ones before it.
 
 A suite is one pytest process. The services are separate Django projects, so a single process cannot load them all.
 """
@@ -8,7 +8,7 @@ from pathlib import Path, PurePath
 
 from board_cli.services import SERVICES
 
-QUICK, FULL, SOAK = TIERS = ("quick", "full", "soak")
+QUICK, CI, FULL, SOAK = TIERS = ("quick", "ci", "full", "soak")
 
 
 @dataclass(frozen=True)
@@ -31,7 +31,7 @@ class Suite:
     former_names: tuple[str, ...] = ()
     # Its soak tests need the whole machine, so in that tier no other suite runs beside it.
     alone: bool = False
-    # None of its tests waits for a real clock, so in the full tier it runs beside all others, on the CPU time that they leave.
+    # None of its tests waits for a real clock, so in the ci and full tiers it runs beside all others, on the CPU that they leave.
     background: bool = False
 
     @property
@@ -136,6 +136,6 @@ SUITES = (
     Suite("year", "year", "tests/year", SOAK),
     Suite("python", "python", "tests/python", SOAK, alone=True),
     Suite("hosts", "hosts", "tests/hosts", SOAK, alone=True),
-    # It runs alone in the full tier too: beside other suites, its thirty containers miss their timeouts on two slow cores.
+    # It runs alone in every tier: beside other suites, its thirty containers miss their timeouts on two slow cores.
     Suite("compose", "compose", "tests/compose", FULL, without=COMPOSE_FILES),
 )

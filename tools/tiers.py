@@ -1,7 +1,7 @@
-"""A pytest plugin that assigns each test to a tier (quick, full or soak) and deselects those above `--tier`.
+"""A pytest plugin that assigns each test to a tier (quick, ci, full or soak) and deselects those above `--tier`.
 
-A test's tier is that of its closest mark, or else that of its suite. A test that needs more than Python is never quick. Only the
-soak tier uses random seeds and a random order.
+A test's tier is that of its closest mark, or else that of its suite. A quick test that needs more than Python moves to the next
+tier. Only the soak tier uses random seeds and a random order.
 """
 
 import gc
@@ -67,7 +67,9 @@ def tier_of(item: pytest.Item) -> str:
     # From the module to the function, and last the mark of a parameter.
     marked = [mark.name for node in item.listchain() for mark in node.own_markers if mark.name in TIERS]
     tier = marked[-1] if marked else tier_of_suite(item.path, item.config)
-    return FULL if tier == QUICK and needs_more_than_python(item) else tier
+    if tier == QUICK and needs_more_than_python(item):
+        return TIERS[TIERS.index(QUICK) + 1]
+    return tier
 
 
 def tier_of_suite(path: Path, config: pytest.Config) -> str:

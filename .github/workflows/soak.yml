@@ -1,4 +1,4 @@
-# The soak tier on one commit, every night, with one job for each suite.
+# The full tier and the soak tier on one commit, every night. The soak has one job for each suite.
 name: soak
 on:
   schedule:
@@ -8,6 +8,15 @@ permissions:
   contents: read
 
 jobs:
+  # The soak has these tests too, but with a new seed and order. A failure here shows that a change is the cause.
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { fetch-depth: 0, persist-credentials: false } # The upgrade tests run earlier commits.
+      - run: .ci/in-debian --full
+
   list:
     runs-on: ubuntu-24.04
     timeout-minutes: 5

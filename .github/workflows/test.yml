@@ -26,8 +26,8 @@ jobs:
       - run: ./board check && ./board docs --build && ./board page
         if: ${{ runner.os == 'Linux' && !cancelled() }}
 
-  # The full tier, in four jobs of similar length. The words are names and kinds of suites, as `./board test --help` lists them.
-  full:
+  # The ci tier, in four jobs. The words are names and kinds of suites, as `./board test --help` lists them.
+  ci:
     strategy:
       fail-fast: false
       matrix:
@@ -37,11 +37,11 @@ jobs:
           - browser compose
           - crash delivery conformance simulation promises fuzz windows kubernetes system hosts year python
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0, persist-credentials: false } # The upgrade tests run earlier commits.
-      - run: .ci/in-debian ${{ matrix.suites }}
+      - run: .ci/in-debian --ci ${{ matrix.suites }}
 
   # The launcher does not run on Windows. This environment is like the one that tests/peers/wine.py makes.
   windows:

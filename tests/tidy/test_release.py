@@ -268,6 +268,13 @@ def test_the_gate_fails_without_time_or_in_a_changed_clone(
     assert message in release.read("dist/gate/summary.txt")
 
 
+def test_the_gate_runs_the_whole_full_tier(released, monkeypatch):
+    monkeypatch.setenv("PART", 'echo "$@"')
+    assert release.main(["--gate"]) == 0
+    plan = parse(gate_logs(released)["full-tier"].split())
+    assert (plan.tier, plan.suites, plan.pytest_options) == ("full", list(SUITES), [])
+
+
 def test_the_gate_names_tests_that_exist_and_has_each_suite_of_the_soak() -> None:
     scenarios = [part for part in release_gate.parts(releases()[0]) if part.suite]
     assert {part.suite for part in scenarios} >= {suite.name for suite in SUITES if suite.tier == SOAK}

@@ -1,7 +1,7 @@
 """Tests of the test runner behind `./board test`: counting, tiers, seeds, scheduling, and treating an empty run as a failure.
 
 The runner (tools/run_tests.py) starts one pytest process for each `Suite(name, kind, path, default tier)`. The tiers are quick,
-full and soak, and each includes the ones before it. The string constants below are the files of a small fake repository.
+ci, full and soak, and each includes the ones before it. The string constants below are the files of a small fake repository.
 """
 
 import os
@@ -22,10 +22,10 @@ CONFIGURATION = (
     f"[pytest]\npythonpath = . {shlex.quote(str(ROOT / 'tools'))}\n"
     "addopts = --disable-plugin-autoload -p tiers -p randomly -p hypothesispytest\n"
 )
-MARKERS = "markers =\n  quick\n  full\n  soak\n"
+MARKERS = "markers =\n  quick\n  ci\n  full\n  soak\n"
 TABLE = """
 from types import SimpleNamespace as Suite
-QUICK, FULL, SOAK = TIERS = ("quick", "full", "soak")
+QUICK, CI, FULL, SOAK = TIERS = ("quick", "ci", "full", "soak")
 SUITES = [Suite(path=name, tier=QUICK) for name in ("good", "mixed", "broken", "empty")] + [Suite(path="slow", tier=FULL)]
 """
 GOOD = "def test_one(): pass\ndef test_two(): pass\n"

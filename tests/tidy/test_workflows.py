@@ -28,11 +28,17 @@ def test_the_nightly_matrix_runs_every_suite_once(tmp_path: Path) -> None:
     assert Counter(suite for name in names for suite in parse(["--soak", name]).suites) == Counter(SUITES)
 
 
+def test_every_night_runs_the_whole_full_tier():
+    program, *arguments = load("workflows/soak.yml")["jobs"]["full"]["steps"][-1]["run"].split()
+    plan = parse(arguments)
+    assert (program, plan.tier, plan.suites, plan.pytest_options) == (".ci/in-debian", "full", list(SUITES), [])
+
+
 def test_the_four_jobs_of_a_push_run_every_suite_once() -> None:
-    job = load("workflows/test.yml")["jobs"]["full"]
-    assert job["steps"][-1]["run"] == ".ci/in-debian ${{ matrix.suites }}"
-    plans = [parse(["--full", *words.split()]) for words in job["strategy"]["matrix"]["suites"]]
-    assert [(plan.tier, plan.pytest_options) for plan in plans] == [("full", [])] * 4
+    job = load("workflows/test.yml")["jobs"]["ci"]
+    assert job["steps"][-1]["run"] == ".ci/in-debian --ci ${{ matrix.suites }}"
+    plans = [parse(["--ci", *words.split()]) for words in job["strategy"]["matrix"]["suites"]]
+    assert [(plan.tier, plan.pytest_options) for plan in plans] == [("ci", [])] * 4
     assert Counter(suite for plan in plans for suite in plan.suites) == Counter(SUITES)
 
 
