@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 from board_cli.clients.groups import wait_for_groups
@@ -28,9 +29,18 @@ def own_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoar
 
 
 @pytest.fixture(scope="session")
-def verified_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
-    """Yield a seeded board after a short load, on which `verify` finds no difference."""
-    with embedded_board(tmp_path_factory.mktemp("verified")) as board:
+def kafka_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Where an installation of Apache Kafka will be, when a drill on `verified_board` needs it."""
+    return tmp_path_factory.mktemp("apache-kafka")
+
+
+@pytest.fixture(scope="session")
+def verified_board(tmp_path_factory: pytest.TempPathFactory, kafka_home: Path) -> Iterator[EmbeddedBoard]:
+    """Yield a seeded board after a short load, on which `verify` finds no difference before and after the tests.
+
+    The tests that break a board and then mend it share this one.
+    """
+    with embedded_board(tmp_path_factory.mktemp("verified"), environment={"KAFKA_HOME": str(kafka_home)}) as board:
         board.must("seed", "--small")
         board.must("load", "--seconds", "5", "--rate", "40", "--seed", "7")
         assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []

@@ -8,7 +8,6 @@ replica.
 """
 
 import asyncio
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -17,7 +16,7 @@ from board_cli.drills.report import Run
 from board_lessons.drills import DRILLS
 from board_lessons.facts import FACTS
 from board_lessons.text import LANGUAGES
-from running_board import EmbeddedBoard, embedded_board, given_board
+from running_board import EmbeddedBoard, given_board
 from tinykraft_cluster.snapshots import TRANSACTIONS_TOPIC, NoResponse, take_snapshot
 from tinykraft_cluster.values import Cluster
 from waiting import wait_until
@@ -26,6 +25,7 @@ pytestmark = pytest.mark.skipif(given_board() is not None, reason="drills break 
 
 # These two drills migrate the brokers to Apache Kafka and back, so they must run in this order.
 MOVES = ("move-to-kafka", "move-back")
+IN_CI_TIER = "leader-dies"
 # For each drill, the measurements that are the same on every machine.
 EXACT = {
     "one-comment": {"article-topic": 0, "comment-topic": 1},
@@ -49,21 +49,14 @@ SINGLE = {"three-copies": 0, "leader-dies": 0, "acks": 0}
 ANSWER_SECONDS = 3.0
 
 
-@pytest.fixture(scope="module")
-def kafka_home(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Where an installation of Apache Kafka will be, when a drill needs it."""
-    return tmp_path_factory.mktemp("apache-kafka")
+@pytest.fixture
+def board(verified_board: EmbeddedBoard) -> EmbeddedBoard:
+    return verified_board
 
 
-@pytest.fixture(scope="module")
-def board(tmp_path_factory: pytest.TempPathFactory, kafka_home: Path) -> Iterator[EmbeddedBoard]:
-    """Yield a board for the drills, and verify at the end that its projections match the services' databases."""
-    with embedded_board(tmp_path_factory.mktemp("drilled"), environment={"KAFKA_HOME": str(kafka_home)}) as board:
-        yield board
-        assert board.must("verify").endswith("no difference\n")
-
-
-@pytest.mark.parametrize("name", [name for name in DRILLS if name not in MOVES])
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.ci if name == IN_CI_TIER else ()) for name in DRILLS if name not in MOVES]
+)
 def test_drill_observes_the_expected_guarantee(board: EmbeddedBoard, name: str) -> None:
     check_drill(board, name)
 
