@@ -77,7 +77,7 @@ BROKER_IN_REAL_TIME = (
 # The simulation's tests that start real processes.
 SIMULATION_IN_REAL_TIME = ("test_replay.py", "test_simulate.py", "test_sums.py", "test_workers.py")
 
-# These end-to-end tests start their own boards and mostly wait, so they form a separate suite.
+# These end-to-end tests share a board that they break and mend. They mostly wait, so they form a separate suite.
 DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 
 # About half of web's tests. In one process, they would still run on one core when all other quick suites have ended.
@@ -115,9 +115,9 @@ SUITES = (
     Suite("e2e", "end to end", "tests/e2e", FULL, without=DRILLS),
     Suite("browser", "end to end", "tests/browser", FULL),
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
-    Suite("model", "end to end", "tests/model", FULL),
-    Suite("conformance", "conformance", "tests/conformance", FULL),
-    Suite("delivery", "delivery", "tests/delivery", FULL),
+    Suite("model", "end to end", "tests/model", CI),
+    Suite("conformance", "conformance", "tests/conformance", CI),
+    Suite("delivery", "delivery", "tests/delivery", CI),
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("web", "services", "services/web", without=WEB_PAGES),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
@@ -129,8 +129,8 @@ SUITES = (
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     Suite("cluster", "unit", "libs/cluster/tests"),
     Suite("compose.files", "compose", "tests/compose", FULL, only=COMPOSE_FILES),
-    Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL, alone=True),
-    Suite("differential", "conformance", "tests/differential", FULL),
+    Suite("kubernetes", "kubernetes", "tests/kubernetes", CI, alone=True),
+    Suite("differential", "conformance", "tests/differential", CI),
     # It begins when most others have ended, because all its programs wait for one Wine server, which is slow on a busy machine.
     Suite("windows", "windows", "tests/windows", FULL, alone=True),
     Suite("year", "year", "tests/year", SOAK),

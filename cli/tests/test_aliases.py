@@ -15,7 +15,7 @@ from board_cli.upkeep import republishing
 from board_cli.upkeep.purging import reading
 from suites import SUITES
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def run(directory, *arguments, **environment):

@@ -17,7 +17,7 @@ def pip_conf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "pip.conf"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_settings_have_pips_precedence_even_if_pip_is_quiet(pip_conf: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     pip_conf.write_text("[global]\nquiet = 2\nsrc = a\n[install]\nsrc = b\n  c\nretries = 1\n[download]\nsrc = d\n")
     monkeypatch.setenv("PIP_RETRIES", "2")

@@ -13,8 +13,8 @@ from .seeds import FIXED_SEED, outcome_of, seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 # These kinds include every fault that replication must survive. Scripts and shorter runs cover the others in the full tier.
-FULL = ("cluster-pipelined", "cluster-disk", "cluster-five")
-RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier="full" if kind in FULL else "soak")]
+TIERS = {"cluster-pipelined": "ci", "cluster-disk": "full", "cluster-five": "full"}
+RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier=TIERS.get(kind, "soak"))]
 # Counts of records acknowledged with acks=all. Most runs have thousands. A run with too few is extended until it has enough.
 ACKNOWLEDGED_MIN, ACKNOWLEDGED_MEDIAN_MIN = 500, 1500
 

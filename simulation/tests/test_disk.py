@@ -70,7 +70,7 @@ class Lab:
         return sum(len(offsets) for offsets in self.oracle.processed.get("mail", {}).values())
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() -> None:
     lab = Lab()
     lab.host.storage.capacity_bytes = lab.host.storage.used_bytes
@@ -92,7 +92,7 @@ def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() -> Non
     assert (lab.host.incarnations, lab.host.fatal) == (1, [])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_full_disk_without_a_reserve_delays_topic_creation_until_space_is_free() -> None:
     lab = Lab()
     # Neither the reserve nor the files that the broker deletes make any room.
@@ -106,7 +106,7 @@ def test_full_disk_without_a_reserve_delays_topic_creation_until_space_is_free()
     assert (lab.host.incarnations, lab.host.fatal) == (1, [])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_partition_created_on_a_full_disk_accepts_writes_once_space_is_free() -> None:
     """The disk fills up after the topic's metadata is written, but before its partition is created."""
     lab = Lab()
@@ -135,7 +135,7 @@ def test_partition_created_on_a_full_disk_accepts_writes_once_space_is_free() ->
     assert (lab.host.incarnations, lab.host.fatal) == (1, [])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_slow_fsync_delays_topic_creation_but_not_producers() -> None:
     lab = Lab()
     lab.host.storage.fsync_delay_ms = 3 * SECOND_MS

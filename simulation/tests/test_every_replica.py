@@ -11,7 +11,7 @@ from simulation.oracle import InvariantBroken
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.world import DATA
 
-pytestmark = [pytest.mark.usefixtures("as_in_a_worker"), pytest.mark.full]
+pytestmark = [pytest.mark.usefixtures("as_in_a_worker"), pytest.mark.ci]
 
 
 def test_final_checks_detect_a_follower_with_different_offsets_or_metadata() -> None:

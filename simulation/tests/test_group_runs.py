@@ -11,7 +11,7 @@ from .seeds import never_occurred, outcome_of, seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
 SEEDS_MAX = 10
-RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier="quick" if kind in (CONSUMER_GROUPS, SHARE_GROUPS) else "full")]
+RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier="quick" if kind in (CONSUMER_GROUPS, SHARE_GROUPS) else "ci")]
 # Epochs -1 and -2 are a member's final and a static member's temporary leave (KIP-848). The last three lines are about share
 # groups (KIP-932), where a record is "used up" when it reaches its delivery limit.
 DANGEROUS = (

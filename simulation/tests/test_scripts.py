@@ -71,7 +71,7 @@ MAY_LOSE = "power-fails"
 QUICK = "leader-is-cut-off"  # The only script of the quick tier.
 # The scripts with random faults are run by test_growing_runs.py.
 FIXED = [name for name in SCRIPTS if name not in RANDOM_SCRIPTS]
-RUNS = [case for name in FIXED for case in seeds(name, name, tier="quick" if name == QUICK else "full")]
+RUNS = [case for name in FIXED for case in seeds(name, name, tier="quick" if name == QUICK else "ci")]
 
 
 @pytest.mark.parametrize(("script", "seed"), RUNS)

@@ -22,7 +22,7 @@ from playwright.sync_api import FilePayload, Locator, Page, expect
 from running_board import EmbeddedBoard
 from waiting import wait_until
 
-pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
 
 
 @dataclass

@@ -8,7 +8,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import expect
 from waiting import wait_until
 
-pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
 TOPIC, GROUP = "my-orders", "my team/billing"
 CHART = "Chart.getChart('chart')"
 

@@ -14,7 +14,7 @@ from browser.conftest import NewVisitor
 from browser.visitor import PASSWORD
 from playwright.sync_api import expect
 
-pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
 
 
 def test_like_keeps_the_url_and_scroll_position(visitor: NewVisitor) -> None:

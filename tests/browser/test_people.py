@@ -12,7 +12,7 @@ from browser.conftest import NewVisitor
 from playwright.sync_api import expect
 from repeats import soak_after
 
-pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
 
 
 @pytest.mark.parametrize(("script", "width"), soak_after(2, [(True, 360), (False, 360), (True, 1280)]))

@@ -21,7 +21,7 @@ from playwright.sync_api import FilePayload, Route, expect
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
 
-pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board
 # The board to post on. Other tests measure the download size of the newest post on "free", so that must have no pictures.
 BOARD = "show"
 # Padded like a phone's motion photo, so that it exceeds the size limit of all other requests.

@@ -103,10 +103,12 @@ def posts_written(board: RunningBoard) -> Iterator[list[str]]:
         raise failures[0]
 
 
+@pytest.mark.ci
 def test_services_are_healthy_and_one_off_containers_exited_with_0(project: Project) -> None:
     assert project.states() == dict.fromkeys(RUNNING, "running healthy") | dict.fromkeys(ONCE, "exited 0")
 
 
+@pytest.mark.ci
 def test_seed_groups_and_verify_commands_work(project: Project) -> None:
     assert "30 posts" in project.board("seed", "--small")
     header, *rows = (line.split() for line in project.board("groups").splitlines())
@@ -119,12 +121,14 @@ def test_seed_groups_and_verify_commands_work(project: Project) -> None:
     assert int(re.findall(r"compared (\d+) articles", output)[0]) >= 30 and "no difference" in output
 
 
+@pytest.mark.ci
 def test_a_poll_can_have_any_text(board: RunningBoard) -> None:
     poll = {"question": "오시나요?", "options": ["아마도", "Peut-être"], "names_shown": True}
     post = board.made("article", "POST", "articles", {"board_id": "1", "title": "t", "content": "", "poll": poll})
     assert poll.items() <= board.made("article", "GET", f"articles/{post['id']}/poll").items()
 
 
+@pytest.mark.ci
 def test_the_limit_of_a_comment_counts_characters_and_not_bytes(board: RunningBoard) -> None:
     longest = "가" * 4096
     assert board.made("comment", "POST", "comments", {"article_id": board.post()["id"], "content": longest})["content"] == longest
@@ -153,6 +157,7 @@ def test_getting_started_works_with_compose(project: Project, board: RunningBoar
     assert project.kept() != []  # The volumes.
 
 
+@pytest.mark.ci
 def test_local_guest_reads_the_console_but_not_deleted_text(board: RunningBoard) -> None:
     wait_until(lambda: all(group in board.page("/console/groups") for group in GROUPS), "the groups in the console", 120)
     elsewhere = requests.get(f"{board.urls['web']}/console", headers={"Host": "board.example"}, allow_redirects=False, timeout=30)
@@ -243,6 +248,7 @@ def test_a_frozen_worker_logs_its_stacks_and_is_restarted(project: Project, work
     assert "(most recent call first)" in log.partition("is restarted; its stacks:")[2]
 
 
+@pytest.mark.ci
 def test_a_service_opens_its_own_database_and_no_other(project: Project) -> None:
     for name in SERVICES_WITH_DATABASE:
         # The only login that works: its own role and database, and no superuser.
@@ -281,6 +287,7 @@ def test_a_lessons_commands_can_be_pasted_with_only_docker(project: Project) -> 
     assert done.stdout.splitlines() == ["Created topic my-posts.", "first post"], done.stderr
 
 
+@pytest.mark.ci
 def test_no_process_is_root(project: Project) -> None:
     for name in (*BROKERS, "article", "article-worker", "popular-jobs"):
         assert project.inside(name, "id", "--user") == "1000"

@@ -21,6 +21,8 @@ from prerequisites import needs_clone
 
 from .conftest import BROKER_PORTS, BROKERS, METRICS_PORTS, ONCE, PORTS, RUNNING, Project
 
+pytestmark = pytest.mark.ci
+
 Containers = dict[str, dict[str, Any]]
 
 

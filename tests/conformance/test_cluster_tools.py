@@ -252,6 +252,7 @@ def test_killed_broker_is_unregistered_rejoins_and_leads_again(three: Three) -> 
     both("leader-election", three, "--election-type", "unclean", "--all-topic-partitions")
 
 
+@pytest.mark.full
 def test_the_metadata_shell_opens_our_snapshot(tmp_path: Path) -> None:
     """The broker takes a snapshot every few records, and the shell must show the cluster's metadata in it."""
     often = {"metadata.log.max.record.bytes.between.snapshots": "1"}

@@ -295,6 +295,7 @@ DAMAGES: list[tuple[Damage, str]] = [
 ]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("damage", "expected"), DAMAGES, ids=lambda value: getattr(value, "__name__", ""))
 def test_planted_damage_is_found(kafkas: Path, tmp_path: Path, damage: Damage, expected: str) -> None:
     copy = tmp_path / "data"

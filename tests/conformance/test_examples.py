@@ -56,6 +56,7 @@ def go_module(tmp_path: Path) -> Path:
     return copy("go", tmp_path)
 
 
+@pytest.mark.full
 def test_junit_example_passes(tmp_path: Path) -> None:
     require("javac", "--version", (17, 0))
     if shutil.which("mvn") is None:

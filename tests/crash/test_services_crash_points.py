@@ -25,6 +25,8 @@ from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.runtime.crash_points import CRASH_AT, CRASH_MARK, POINTS
 from waiting import wait_until
 
+pytestmark = pytest.mark.ci
+
 
 class Author:
     """Writes to a board, and records acknowledged writes in the ledger that `./board verify` reads."""

@@ -25,6 +25,7 @@ def client_settings(bootstrap_servers: str, authority: CertificateAuthority) -> 
     return {"bootstrap.servers": bootstrap_servers, "security.protocol": "SSL", "ssl.ca.location": str(authority.path)}
 
 
+@pytest.mark.ci
 def test_no_record_is_lost_with_a_killed_leader(tmp_path: Path) -> None:
     authority = CertificateAuthority(tmp_path / "certificates")
     settings = authority.issue("broker").settings | EVERYWHERE | {"listener.name.controller.ssl.client.auth": "required"}

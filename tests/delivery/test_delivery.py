@@ -32,9 +32,9 @@ SEED_TIMEOUT_SECONDS = 900
 OVERRIDES = {"auto.create.topics.enable": "false", "auto.leader.rebalance.enable": "false", "log.segment.delete.delay.ms": "1000"}
 # Who writes, and to which brokers. A plain client never writes through the proxy, where no broker could keep librdkafka from
 # losing a refused first batch.
-IN_FULL_TIER = [("librdkafka", "ours"), ("java", "ours"), ("relay", "ours"), ("relay", "proxied"), ("relay", "kafka")]
+IN_CI_TIER = [("librdkafka", "ours"), ("java", "ours"), ("relay", "ours"), ("relay", "proxied"), ("relay", "kafka")]
 COMBINATIONS = [
-    *IN_FULL_TIER,
+    *IN_CI_TIER,
     ("franz_go", "ours"),
     *((writer, "crashing") for writer in ("librdkafka", "java", "franz_go", "relay")),
     ("relay", "kafka_cluster"),
@@ -103,7 +103,7 @@ def check_seed(seed: int, writer: StartWorkload, brokers: Brokers, request: pyte
 
 
 @pytest.mark.timeout(SEED_TIMEOUT_SECONDS)
-@pytest.mark.parametrize(("writer", "brokers"), soak_after(len(IN_FULL_TIER), COMBINATIONS), indirect=True)
+@pytest.mark.parametrize(("writer", "brokers"), soak_after(len(IN_CI_TIER), COMBINATIONS), indirect=True)
 def test_nothing_delivered_is_lost(writer: StartWorkload, brokers: Brokers, request: pytest.FixtureRequest) -> None:
     check_seed(SEED, writer, brokers, request)
 

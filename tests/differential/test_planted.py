@@ -35,6 +35,7 @@ def in_this_process() -> Iterator[Target]:
         yield target
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("family", "api", "fault", "kind"),
     [

@@ -2,8 +2,11 @@
 
 import secrets
 
+import pytest
 from running_board import EmbeddedBoard
 from waiting import wait_until
+
+pytestmark = pytest.mark.ci
 
 # For each service, a path that checks the token.
 PATHS = {"article": "boards", "comment": "decisions", "read-view": "articles", "popular": "comparison"}

@@ -27,6 +27,8 @@ from running_board import RunningBoard
 from servicekit.consuming.dead_letters import dead_letter_topic
 from waiting import TIMEOUT_SECONDS, wait_until
 
+pytestmark = pytest.mark.ci
+
 # The topics about articles, which all consumer groups read.
 TOPICS = (ARTICLE_TOPIC, COMMENT_TOPIC)
 # The fields of an article other than its counts. They are the same in every service.

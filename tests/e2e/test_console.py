@@ -13,7 +13,11 @@ from peers.apache_kafka import tool
 from running_board import ANSWER_TIMEOUT_SECONDS, RunningBoard
 from waiting import wait_until
 
-pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(600)]  # the first test also starts the board
+pytestmark = [
+    pytest.mark.ci,
+    pytest.mark.usefixtures("kafka_jars"),
+    pytest.mark.timeout(600),  # the first test also starts the board
+]
 
 
 def rows(board: RunningBoard, path: str) -> list[list[str]]:

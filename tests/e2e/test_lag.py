@@ -7,6 +7,8 @@ import requests
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
 
+pytestmark = pytest.mark.ci
+
 RELAYS = ("article worker", "comment worker")
 CONSUMERS = ("read-view worker", "popular worker", "search worker", "notification worker")
 AUTHOR, COMMENTER = 71, 72

@@ -12,7 +12,7 @@ from peers.java import PeerMissing
 from running_board import ORIGINS, EmbeddedBoard, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
-pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")]
 
 
 @pytest.fixture(scope="module")

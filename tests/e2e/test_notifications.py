@@ -17,7 +17,7 @@ from board_cli.upkeep.republishing import follow
 from running_board import EmbeddedBoard, embedded_board, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
-pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")]
 PASSWORD = "outbox before broker"
 
 

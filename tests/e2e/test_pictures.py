@@ -14,7 +14,7 @@ from photos import opened, photo, shows_scene
 from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard, RunningBoard, embedded_board
 from waiting import wait_until
 
-pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board
 
 
 def upload(board: RunningBoard) -> dict[str, Any]:

@@ -20,7 +20,7 @@ from photos import photo
 from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard, embedded_board
 from waiting import wait_until
 
-pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board
 # The post is searched by one word and recognized by another, because responses repeat the query.
 WORD, SECRET = "zebrafinch", "quokka7731"
 # These routes are slow, and the same for everybody.

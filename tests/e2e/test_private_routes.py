@@ -6,10 +6,13 @@ test user's token), and `made` also asserts success and returns the JSON.
 
 import secrets
 
+import pytest
 import requests
 from board_routes import urls_of
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
+
+pytestmark = pytest.mark.ci
 
 
 def test_post_moved_to_a_staff_board_is_hidden_before_its_event_is_consumed(own_board: EmbeddedBoard) -> None:

@@ -5,8 +5,11 @@ The search worker indexes events, and the search service checks each hit with th
 
 import secrets
 
+import pytest
 from running_board import EmbeddedBoard
 from waiting import wait_until
+
+pytestmark = pytest.mark.ci
 
 
 def test_a_stopped_worker_shows_nothing_deleted_and_misses_nothing(own_board: EmbeddedBoard) -> None:

@@ -57,6 +57,7 @@ def denials(board: EmbeddedBoard) -> list[str]:
     return [line for log in logs for line in log.read_text().splitlines() if "denied" in line]
 
 
+@pytest.mark.ci
 def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_path: Path) -> None:
     environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_CONSOLE": "everybody"}
     with embedded_board(tmp_path / "my board", brokers=1, environment=environment) as board:

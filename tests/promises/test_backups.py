@@ -125,6 +125,7 @@ def test_a_backup_of_format_1_is_restored_also_after_a_killed_attempt(tmp_path: 
         assert restored.ask("web", "POST", "tokens", {name: account[name] for name in ("name", "password")}).ok
 
 
+@pytest.mark.ci
 def test_newer_migrations_are_refused_before_anything_changes(tmp_path: Path) -> None:
     newer = members(FIXTURE)
     newer["databases/comment.jsonl"] = newer["databases/comment.jsonl"].replace(b"0005_comment_version", b"0999_future")
@@ -135,6 +136,7 @@ def test_newer_migrations_are_refused_before_anything_changes(tmp_path: Path) ->
     assert os.listdir(tmp_path) == ["file"]
 
 
+@pytest.mark.ci
 def test_a_backup_of_sqlite_is_of_one_moment_and_has_no_sent_event(tmp_path: Path) -> None:
     data, path = tmp_path / "data", tmp_path / "백업 1.zip"
     unpack("format-2", data)
@@ -253,6 +255,7 @@ def containers_on_postgresql(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
         yield {name: urls[name] for name in OWNERS}
 
 
+@pytest.mark.ci
 def test_postgresql_takes_a_backup_of_sqlite_and_gives_one_of_one_moment(
     containers_on_postgresql: dict[str, str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -31,10 +31,11 @@ from waiting import TIMEOUT_SECONDS, wait_until
 pytestmark = pytest.mark.full
 ROOT = Path(__file__).resolve().parents[2]
 # Format 1 passes through all migrations, format 7 has data in every service, and the last is the newest.
-# The full tier opens each of them once: format 7 on PostgreSQL, and the other two as data directories. The soak does the rest.
+# The ci tier opens the newest as a data directory and format 7 on PostgreSQL. The full tier adds format 1, and the soak the rest.
 NEWEST = max(int(path.stem.split("-")[1]) for path in TESTDATA.glob("format-*.json"))
 FIRST = ("format-1", f"format-{NEWEST}", "format-7")
 FORMATS = [*FIRST, *sorted({path.stem for path in TESTDATA.glob("format-*.json")} - set(FIRST))]
+DATA_DIRECTORIES = ["format-1", pytest.param(f"format-{NEWEST}", marks=pytest.mark.ci), *soak_after(0, FORMATS[2:])]
 Json = dict[str, Any]
 
 
@@ -48,7 +49,7 @@ def story_of(name: str, place: str) -> Json:
     return dict(json.loads((TESTDATA / f"{name}.json").read_text(encoding="utf-8"))[place])
 
 
-@pytest.mark.parametrize("name", soak_after(2, FORMATS))
+@pytest.mark.parametrize("name", DATA_DIRECTORIES)
 def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
     """Three brokers, SQLite, Valkey and the keys."""
     unpack(name, tmp_path)
@@ -101,6 +102,7 @@ def test_a_data_directory_of_one_broker_opens(tmp_path: Path) -> None:
         check_the_board_goes_on(board, story)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("name", soak_after(1, sorted(FORMATS, key=lambda name: name != "format-7")))
 def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
     try:

@@ -62,7 +62,7 @@ def write(directory: Path) -> None:
         archive.add(broker.data, "data", filter=portable)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_members_offsets_settings_and_the_states_of_records_are_found(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     unpack(NAME, tmp_path)
     # The stored members have no processes any more.

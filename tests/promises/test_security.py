@@ -46,7 +46,7 @@ def write_fixture(directory: Path) -> None:
         archive.add(broker.data, "data", filter=portable)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_users_acls_and_quotas_are_found(tmp_path: Path) -> None:
     unpack(NAME, tmp_path)
     # Without users: all that it knows of them is in the directory.

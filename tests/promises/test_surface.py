@@ -21,14 +21,14 @@ def today() -> Surface:
     return surface_of(ROOT, sys.executable)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("release", RELEASES)
 def test_nothing_was_removed_or_narrowed(today: Surface, release: str) -> None:
     found = list(breaks(SNAPSHOTS[release], today))
     assert not found, "\n".join(found)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "key",
     [

@@ -60,7 +60,7 @@ def values(consumer: Consumer) -> list[bytes | None]:
     return found
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_outcomes_offsets_and_an_open_transaction_are_found(tmp_path: Path) -> None:
     unpack(NAME, tmp_path)
     with BrokerProcess(SETTINGS, tmp_path) as broker:

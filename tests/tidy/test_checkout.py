@@ -10,7 +10,7 @@ from wheels import ROOT, clone_as_on_windows, must
 LINKS_OF_USERS = {service.directory / "setup.py" for service in SERVICES.values() if not service.is_built_in}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_clone_made_as_on_windows_has_the_same_files_byte_for_byte(tmp_path: Path) -> None:
     """A file that must keep CRLF, or binary data that looks like text, needs a line `PATH -text` in .gitattributes."""
     clone = clone_as_on_windows(tmp_path)

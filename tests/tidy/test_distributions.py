@@ -80,7 +80,7 @@ def test_member_that_runs_on_windows_needs_no_uvloop_there(member: str) -> None:
     assert "Operating System :: Microsoft :: Windows" in manifest(ROOT / member)["project"]["classifiers"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_root_has_the_packages_requirements_and_programs_of_the_members() -> None:
     members, bundle = [member for member in MEMBERS if member not in NOT_IN_THE_ROOT], collect(ROOT)
     assert bundle.requirements | set(declared(ROOT)) == {text for member in members for text in declared(member)}
@@ -97,7 +97,7 @@ def test_distributions_and_docs_have_one_version() -> None:
     assert f"\n| {version} | " in (ROOT / "docs/upgrading.md").read_text("utf-8")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("program", manifest(ROOT)["project"]["scripts"])
 def test_each_program_prints_that_version(program: str) -> None:
     command = [Path(sys.executable).with_name(program), "--version"]
@@ -112,7 +112,7 @@ def test_servicekit_carries_the_transport_and_needs_celery_only_with_its_extra()
     assert not {"celery", "kombu"} & {Requirement(text).name for text in bundle.requirements}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_new_service_is_bundled_into_the_root_automatically(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     checkout = copy_sources(tmp_path)
     new = shutil.copytree(checkout / "services/popular", checkout / "services/trending")

@@ -79,7 +79,7 @@ def copy(tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_new_service_is_found_by_everything(copy: Path) -> None:
     environment = {**os.environ, "PYTHONPATH": f"{copy}/cli/src:{copy}/tools"}
     done = subprocess.run([sys.executable, "-c", FOUND], env=environment, capture_output=True, text=True, timeout=60, check=False)
@@ -95,7 +95,7 @@ def test_a_new_service_is_found_by_everything(copy: Path) -> None:
     assert "article-topic.trending.dlt" in found["topics"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("port", "search", "notification"), [(5, 8065, 8007), (7, 8005, 8067), (8, 8005, 8007), (30, 8005, 8007), (39, 8005, 8007)]
 )
@@ -124,7 +124,7 @@ def test_no_two_processes_can_get_one_port_and_the_board_leaves_the_users_ports_
     assert not {port for service in own for port in (service.port, service.fallback_port)} & set(USER_PORTS)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_two_services_with_the_same_port_are_rejected(copy: Path) -> None:
     manifest = copy / "services" / "trending" / "pyproject.toml"
     manifest.write_text(manifest.read_text("utf-8").replace("port = 9", "port = 3"), "utf-8")
@@ -132,7 +132,7 @@ def test_two_services_with_the_same_port_are_rejected(copy: Path) -> None:
         load(copy / "services")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("line", "message"),
     [

@@ -47,7 +47,7 @@ def test_a_name_is_told_from_a_path_or_an_address(text: str, is_advice: bool) ->
     assert bool(ADVICE.search(text)) == is_advice
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_nothing_advises_to_install_one_of_our_names() -> None:
     found = []
     for path in FILES:

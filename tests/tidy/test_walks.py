@@ -107,7 +107,7 @@ def test_korean_tour_has_the_references_and_excerpts_of_the_english_one() -> Non
     assert quotations(KOREAN_TOUR) == quotations(ENGLISH_TOUR)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("path", "name"), REFERENCES, ids=lambda value: value)
 def test_referenced_file_and_function_exist(path: str, name: str) -> None:
     file = find(path)

@@ -69,7 +69,7 @@ def reference_decision(acls: list[Acl], who: Caller, operation: AclOperation, na
     return bool(given[ALLOW] & {operation.name, "ALL", *implying}) if named else default
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("default", [False, True])
 def test_decisions_match_the_reference_model_while_acls_change(default: bool) -> None:
     chance = random.Random(1)

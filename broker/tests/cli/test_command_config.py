@@ -74,7 +74,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     assert "s3cret" not in broker.log_path.read_text()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "command",
     [
@@ -93,7 +93,7 @@ def test_command_logs_in_with_its_command_config(run: Run, secured: Secured, com
     assert (done.status, done.err) == (0, "")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_console_clients_take_kafkas_flags(run: Run, secured: Secured) -> None:
     sent = run("console-producer", "--producer.config", secured.java(), "--topic", "t", stdin=b"one\n", server=secured.address)
     assert sent.status == 0

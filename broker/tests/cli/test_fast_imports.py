@@ -45,7 +45,7 @@ def test_collector_is_enabled_again_after_a_failed_import() -> None:
     assert gc.isenabled()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_plain_start_imports_nothing_slow_and_rarely_collects(tmp_path: Path) -> None:
     settings = [f"log.dirs={tmp_path}", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"]
     command = [sys.executable, "-c", START, "start", *(f"--override={setting}" for setting in settings)]

@@ -66,7 +66,7 @@ def test_every_command_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
     assert f"tinykraft {name}" in capsys.readouterr().out
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_redirected_output_is_utf_8_with_lf() -> None:
     """On Windows, Python's own choice is CRLF and the locale's code page."""
     command = [sys.executable, "-m", "tinykraft.cli.main"]
@@ -75,7 +75,7 @@ def test_redirected_output_is_utf_8_with_lf() -> None:
     assert "주문\n".encode() in subprocess.run([*command, "주문"], capture_output=True, timeout=60, check=False).stderr
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("arguments", [("--help",), ("--version",), ("topics", "--help"), ("random-uuid",)])
 def test_closed_standard_output_ends_the_command_silently(arguments: tuple[str, ...]) -> None:
     reading, writing = os.pipe()

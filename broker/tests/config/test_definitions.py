@@ -110,7 +110,7 @@ def test_topic_settings_map_to_the_same_broker_settings_as_in_kafka() -> None:
     assert {name: TOPIC_SETTINGS[name].name for name in TOPIC_NAMES} == TOPIC_NAMES
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("setting", BROKER_SETTINGS, ids=lambda setting: setting.name)
 def test_every_setting_has_a_valid_name_type_default_and_doc(setting: object) -> None:
     """The default must also survive being rendered and parsed again."""
@@ -209,7 +209,7 @@ def test_unsupported_topic_value_is_rejected_by_name(name: str, default: str, te
 SOURCES = Path(config.__file__).parents[1]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_setting_is_used_or_listed_in_the_manual_as_without_effect() -> None:
     """Searches the source for each name: a setting that is never read must have a reason in the manual's table."""
     # These files only list settings, so a name in them does not count as being read.

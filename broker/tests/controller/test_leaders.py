@@ -137,7 +137,7 @@ def test_a_new_disk_is_remembered_while_the_election_waits() -> None:
     assert line.endswith("records may be lost")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_killed_lone_broker_reports_no_loss() -> None:
     with BrokerProcess() as broker:
         with Producer({"bootstrap.servers": broker.bootstrap_servers}) as producer:

@@ -104,7 +104,7 @@ def test_committed_image_equals_the_image_used_for_decisions(controller: Control
     assert controller.manager._image == controller.metadata.image
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", ["process", "torn"])
 def test_acknowledged_topics_survive_a_crash(mode: str) -> None:
     for seed in range(20):
@@ -137,7 +137,7 @@ def test_full_disk_gives_a_storage_error_and_changes_nothing(controller: Control
     assert codes(controller.responses[1].topics) == [("t", "NONE")]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 # `left` is the free space on the disk, in bytes.
 @pytest.mark.parametrize("left", range(0, 700, 50))
 def test_controller_with_a_full_disk_rejects_requests_until_it_can_activate(left: int) -> None:
@@ -346,7 +346,7 @@ def test_enabling_unclean_elections_elects_a_leader_at_once() -> None:
     assert (node.partition("t").leader, node.partition("t").isr, node.partition("t").leader_recovery_state) == (1, (1,), 1)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_unclean_election_is_retried_after_a_full_disk() -> None:
     """The setting that allows the election still fits on the disk, but the election's record does not."""
     waited = 0
@@ -385,7 +385,7 @@ def test_next_controller_continues_from_the_state_of_the_previous_one() -> None:
             assert codes(follower.ask(create(topic("v"))).topics) == [("v", "NOT_CONTROLLER")]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_deposed_controller_discards_uncommitted_changes() -> None:
     for seed in range(5):
         quorum = Controllers(seed=seed)
@@ -411,7 +411,7 @@ def test_deposed_controller_discards_uncommitted_changes() -> None:
         assert first.manager._image.topics.keys() == {"kept"} or not first.manager.active
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_former_controller_does_not_expire_sessions() -> None:
     """Only the active controller receives heartbeats."""
     quorum = Controllers()
@@ -427,7 +427,7 @@ def test_former_controller_does_not_expire_sessions() -> None:
     assert second.fenced() == first.fenced() == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_reelected_controller_starts_from_the_committed_state() -> None:
     quorum = Controllers()
     quorum.start()

@@ -44,7 +44,7 @@ def flat(assignment):
     return {(topic, partition) for topic, partitions in assignment.items() for partition in partitions}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("name", ASSIGNORS)
 @settings(max_examples=40)
 @given(groups())
@@ -59,7 +59,7 @@ def test_every_subscribed_partition_goes_to_one_of_its_subscribers(name, group):
     assert all(result[member_id].keys() <= members[member_id].topics and all(result[member_id].values()) for member_id in members)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("name", ASSIGNORS)
 @settings(max_examples=40)
 @given(groups())
@@ -75,7 +75,7 @@ def test_the_order_of_the_input_does_not_matter_and_a_second_run_changes_nothing
     assert all(again[member_id] is result[member_id] for member_id in members)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @settings(max_examples=40)
 @given(groups())
 def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(group):
@@ -87,7 +87,7 @@ def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(gr
             assert loads[giver] - loads[taker] <= 1 or not result[giver].keys() & members[taker].topics
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @settings(max_examples=40)
 @given(groups(alike=True))
 def test_uniform_moves_as_few_as_possible_between_equal_subscriptions(group):

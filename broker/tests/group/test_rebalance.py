@@ -213,7 +213,7 @@ class Walk:
         assert self.clock.next_ms() is None
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", soak_after(20, range(60)))
 def test_group_invariants_hold_under_random_events(seed: int) -> None:
     walk = Walk(seed)

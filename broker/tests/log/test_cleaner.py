@@ -110,7 +110,7 @@ def test_newest_value_of_each_key_keeps_its_offset() -> None:
     assert node.failures == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_repeated_compaction_keeps_one_record_per_key() -> None:
     node = Node()
     for seed in range(5):
@@ -148,7 +148,7 @@ def test_a_tombstone_stays_until_every_replica_is_back() -> None:
         node.clock.run_until(node.clock.now_ms + DAY_MS)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", range(60))
 def test_crash_at_any_step_of_compaction_loses_nothing(seed: int) -> None:
     node = Node()

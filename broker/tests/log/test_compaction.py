@@ -109,7 +109,7 @@ def test_log_append_time_is_kept_when_a_delete_horizon_is_set() -> None:
 
 
 @pytest.mark.parametrize("codec", CODEC_NAMES)
-@pytest.mark.parametrize("value_bytes", [40, pytest.param(DECOMPRESSED_PER_STEP_BYTES, marks=pytest.mark.full)])
+@pytest.mark.parametrize("value_bytes", [40, pytest.param(DECOMPRESSED_PER_STEP_BYTES, marks=pytest.mark.ci)])
 def test_records_are_unchanged_by_getting_and_outliving_a_delete_horizon(codec: str, value_bytes: int) -> None:
     replaced = Record(0, 900, b"a", b"old")
     values = [Record(1, 5, b"a", bytes(value_bytes), [("h", None)]), Record(2, 5, b"b", b""), Record(3, -1, b"c", b"v")]

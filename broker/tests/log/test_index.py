@@ -76,7 +76,7 @@ def test_time_lookup_returns_the_last_entry_at_or_before_the_timestamp() -> None
     assert [index.lookup(timestamp) for timestamp in (0, 9, 10, 15, 20, 30, 99)] == [100, 100, 110, 110, 120, 130, 130]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(st.lists(st.integers(1, 50), max_size=200), st.integers(0, 200), st.data())
 def test_flushed_and_pending_entries_behave_like_one_list(steps: list[int], flushed: int, data: st.DataObject) -> None:
     """Lookups and truncation are compared with a linear search of a plain list."""

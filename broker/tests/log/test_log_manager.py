@@ -438,7 +438,7 @@ def test_high_watermarks_survive_a_restart() -> None:
     assert node.start().high_watermarks == {("t", 0): 17}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_thousand_partitions_need_few_files() -> None:
     node = Node()
     logs = node.start()

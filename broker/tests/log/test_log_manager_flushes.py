@@ -16,7 +16,7 @@ from .disk import append
 DESCRIPTORS_OF_FLUSHES = 5 * FLUSHES_AT_ONCE + 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_thousand_logs_that_have_grown_need_few_descriptors_to_be_flushed() -> None:
     """Both opened and duplicated descriptors count against the process's limit."""
     node = Node()

@@ -173,7 +173,7 @@ class Model:
         assert self.disk.failures == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @settings(max_examples=150)
 @given(st.lists(STEPS, max_size=25))
 def test_log_matches_the_model_after_any_sequence_of_steps(steps: list[Step]) -> None:
@@ -203,7 +203,7 @@ def test_data_removed_by_a_recovery_does_not_return_after_a_power_cut() -> None:
         model.check()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_producer_snapshot_of_lost_batches_is_not_used() -> None:
     """After a power cut, different batches reach the snapshot's offset again."""
     for seed in range(300):

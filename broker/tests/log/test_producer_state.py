@@ -159,7 +159,7 @@ def test_produced_batch_derives_its_first_sequence_and_offset() -> None:
     assert (produced.first_sequence, produced.first_offset) == (SEQUENCE_MAX - 2, 26)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(st.lists(st.integers(1, 3), min_size=1, max_size=12), st.data())
 def test_resending_anything_never_appends_twice(sizes: list[int], data: st.DataObject) -> None:
     """A producer that sends again what it is not sure of: the log holds every sequence number once."""

@@ -29,7 +29,7 @@ def decoded(data: bytes, header: BatchHeader) -> Summary:
     return [record.timestamp for record in records], keyless, [record.offset for record in records] == [*range(len(records))]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @settings(max_examples=60, deadline=None)
 @given(st.lists(RECORDS, min_size=1, max_size=4))
 def test_valid_records_are_scanned_as_they_are_decoded(records: list[Record]) -> None:

@@ -91,7 +91,7 @@ def observed(form: ModuleType, payload: bytes | memoryview, count: int, work_max
 
 
 @pytest.mark.parametrize(
-    "cases", [500, pytest.param(10_000, marks=pytest.mark.full), pytest.param(300_000, marks=pytest.mark.soak)]
+    "cases", [500, pytest.param(10_000, marks=pytest.mark.ci), pytest.param(300_000, marks=pytest.mark.soak)]
 )
 def test_both_forms_agree_on_generated_and_damaged_payloads(compiled_walk: ModuleType, cases: int) -> None:
     rng = random.Random(random.getrandbits(64))

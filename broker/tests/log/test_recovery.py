@@ -73,7 +73,7 @@ def test_clean_stop_preserves_the_whole_log() -> None:
     assert again.persisted_end_offset == again.recovery_point == again.log_end_offset
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_after_a_clean_stop_a_power_cut_changes_nothing() -> None:
     for seed in range(SEED_COUNT):
         disk = Disk()
@@ -101,7 +101,7 @@ def test_killed_process_loses_nothing() -> None:
     assert log_indexes[:-1] == indexes[:-1]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("point", ["none", "old", "newest"])
 def test_the_torn_tail_is_cut_at_every_byte(point: str) -> None:
     """The last batch is cut at each byte in turn. Earlier batches must remain, and the log must accept appends."""
@@ -131,7 +131,7 @@ def test_the_torn_tail_is_cut_at_every_byte(point: str) -> None:
     assert records(again)[-1].offset == again.log_end_offset - 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_power_cut_keeps_what_was_fsynced_and_a_prefix_of_the_rest() -> None:
     for seed in range(SEED_COUNT):
         disk = Disk()
@@ -162,7 +162,7 @@ def fill_more(log: PartitionLog, batches: int) -> None:
         append(log, 2, epoch=5 + number // 8, timestamp=WALL_START_MS + 10_000 + number)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_power_cut_after_the_flush_finds_sealed_segments_whole() -> None:
     """Segments below the recovery point are not looked at again, so their indexes must be durable as well."""
     for seed in range(SEED_COUNT):
@@ -286,7 +286,7 @@ def falsify_last_entry(disk: Disk, name: str) -> None:
 DAMAGES = (damage_nothing, remove, shorten, drop_entry, empty, zeros, preallocated, falsify_last_entry)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("clean", [True, False], ids=["clean", "killed"])
 @pytest.mark.parametrize("suffix", [".index", ".timeindex"])
 @pytest.mark.parametrize("damage", DAMAGES)

@@ -177,7 +177,7 @@ def test_truncation_alone_makes_the_log_need_a_flush() -> None:
     assert not log.needs_flush
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("goes_on", [False, True])
 @pytest.mark.parametrize("how", ["flush", "clean stop"])
 @pytest.mark.parametrize("seed", range(8))

@@ -152,7 +152,7 @@ def test_timestamp_search_finds_the_first_record_at_or_after_it() -> None:
     assert finish(search([segment], 2041, range(2**62))) is None
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(st.lists(st.tuples(st.integers(1, 4), st.integers(0, 60)), min_size=1, max_size=30), st.integers(0, 70))
 def test_timestamp_search_is_correct_for_unordered_timestamps(batches: list[tuple[int, int]], wanted: int) -> None:
     segment = make(Disk())
@@ -164,7 +164,7 @@ def test_timestamp_search_is_correct_for_unordered_timestamps(batches: list[tupl
     assert finish(search([segment], wanted, range(2**62))) == expected
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(st.lists(st.tuples(st.integers(1, 4), st.integers(0, 300)), max_size=30))
 def test_rebuilt_index_equals_the_one_built_by_appends(batches: list[tuple[int, int]]) -> None:
     disk = Disk()

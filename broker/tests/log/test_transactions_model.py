@@ -172,7 +172,7 @@ def play(seed: int) -> None:
     assert run.node.failures == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", soak_after(4, range(12)))  # The seeds after the first four run only in the soak tier.
 def test_read_committed_matches_a_naive_scan(seed: int) -> None:
     play(seed)

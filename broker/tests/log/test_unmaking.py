@@ -88,7 +88,7 @@ def test_corrected_high_watermark_checkpoint_covers_only_durable_records() -> No
     assert read_offsets(node.storage, f"{ROOT}/{HIGH_WATERMARKS}") == {("grown", 0): 6, ("cut", 0): 0}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", range(20))
 def test_segments_written_after_a_truncation_are_checked_after_a_power_cut(seed: int) -> None:
     """The recovery point from before the truncation must not cover the new segments."""

@@ -55,7 +55,7 @@ def test_bad_sector_moves_the_leader_of_only_the_affected_partition(machines: Ma
     assert [machine.fatal for machine in machines.up] == [[], [], []]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_follower_that_needs_a_bad_sector_holds_up_no_other_partition(machines: Machines) -> None:
     """A follower catches up from the only other replica, which has a bad sector in one partition."""
     leader, follower = IDS[0], IDS[1]
@@ -110,7 +110,7 @@ def test_votes_and_metadata_do_not_wait_for_the_fsyncs_of_partitions(machines: M
     assert machines.time.now_ms - began < 1000
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("spare", [0, 1, 3])
 def test_log_files_are_closed_to_free_descriptors(machines: Machines, spare: int) -> None:
     """The process has at most a few descriptors left, as if connections had taken the rest."""

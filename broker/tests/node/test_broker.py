@@ -259,7 +259,7 @@ def test_multi_node_cluster_requires_a_cluster_id() -> None:
         machine.node().start(machine.on_ready)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_node_does_not_become_ready_without_a_majority() -> None:
     machine = Machine(1, 3)
     node = machine.node(CLUSTER_ID)
@@ -269,7 +269,7 @@ def test_node_does_not_become_ready_without_a_majority() -> None:
     machine.stop(node)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("controller", [False, True], ids=["a broker", "the active controller"])
 def test_a_node_that_dies_is_replaced_long_before_its_session_ends(three: Three, controller: bool) -> None:
     """The others detect the death because its connections end and it refuses new ones."""
@@ -287,7 +287,7 @@ def test_a_node_that_dies_is_replaced_long_before_its_session_ends(three: Three,
     assert three.machines[victim].fatal == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("number", [1, 2, 3])
 def test_leaders_move_away_before_a_node_stops(three: Three, number: int) -> None:
     others = [node_id for node_id in three.nodes if node_id != number]
@@ -307,7 +307,7 @@ def test_leaders_move_away_before_a_node_stops(three: Three, number: int) -> Non
     three.wait(lambda: number in three.nodes[others[0]].metadata.image.topics["t"].partitions[0].isr)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_all_nodes_may_stop_at_once_and_come_back(three: Three) -> None:
     create(three, "t", [1, 2, 3])
     stopped: list[int] = []

@@ -28,7 +28,7 @@ DYNAMIC_DEFAULT_BROKER_CONFIG = 3
 REPLICA_FETCH_WAIT_MS = 500
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", soak_after(2, range(5)))
 def test_a_cluster_starts_at_once(seed: int) -> None:
     cluster = Machines(seed)
@@ -40,7 +40,7 @@ def test_a_cluster_starts_at_once(seed: int) -> None:
     assert cluster.partition().isr == IDS
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("victim", IDS)
 def test_a_leader_that_dies_is_replaced_at_once(machines: Machines, victim: int) -> None:
     """If it is also the active controller, a new controller must be elected first."""
@@ -53,7 +53,7 @@ def test_a_leader_that_dies_is_replaced_at_once(machines: Machines, victim: int)
     assert victim not in machines.partition("u").isr
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("victim", IDS)
 def test_a_broker_that_comes_back_is_let_in_at_once_and_catches_up(machines: Machines, victim: int) -> None:
     machines[victim].kill()
@@ -65,7 +65,7 @@ def test_a_broker_that_comes_back_is_let_in_at_once_and_catches_up(machines: Mac
     assert machines.time.now_ms - began <= 2000
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("victim", IDS)
 def test_broker_that_restarts_before_it_is_probed_rejoins_quickly(machines: Machines, victim: int) -> None:
     """Its old session has not expired yet, but it must not have to wait nine seconds for that."""
@@ -76,7 +76,7 @@ def test_broker_that_restarts_before_it_is_probed_rejoins_quickly(machines: Mach
     machines.wait_until_in_sync()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("order", list(permutations(IDS)))
 def test_cluster_recovers_when_all_brokers_crash_and_restart_in_any_order(machines: Machines, order: tuple[int, ...]) -> None:
     """After unclean stops no replica is eligible, so the last known leader leads with what its disk has kept."""
@@ -107,7 +107,7 @@ def test_an_orderly_stop_moves_the_leaders_first(machines: Machines) -> None:
     assert machines.produce() is ErrorCode.NONE
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("victim", IDS)
 def test_broker_is_back_in_sync_soon_after_a_clean_restart(machines: Machines, victim: int) -> None:
     machines[victim].stop()

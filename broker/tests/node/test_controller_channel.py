@@ -94,7 +94,7 @@ def test_request_is_retried_after_a_lost_connection_or_a_failover(machines: Mach
     machines.until(lambda: "second" in machines[asking].broker.metadata.image.topics)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "request_",
     [
@@ -121,7 +121,7 @@ def test_without_a_controller_a_request_fails_after_its_own_timeout(machines: Ma
     assert [part.error_code for part in parts] == [ErrorCode.REQUEST_TIMED_OUT]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_brokers_own_request_gets_not_controller_without_a_controller(machines: Machines) -> None:
     machines[2].kill()
     machines[3].kill()

@@ -20,7 +20,7 @@ from ..server.wire import split_frames
 from .machines import Machines
 from .test_cost_of_a_record import PRODUCE_VERSION, Client, Cost
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 OFFSET_COMMIT_VERSION = 9
 PARTITIONS = PARTITIONS_AT_ONCE + 1
 REQUESTS = 3

@@ -10,7 +10,7 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataR
 
 from .machines import Machines
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 FIND = FindCoordinatorRequest(coordinator_keys=["readers"])
 SESSION_MS = 9000  # broker.session.timeout.ms
 

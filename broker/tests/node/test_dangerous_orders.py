@@ -33,7 +33,7 @@ def cut_off(machines: Machines, node_id: int, *others: int) -> None:
 # Two of three at once.
 
 
-@pytest.mark.full
+@pytest.mark.ci
 # Every order, and each survivor with both kinds of death.
 @pytest.mark.parametrize(
     ("survivor", "first", "last", "mode"), [(*order, mode) for order, mode in zip(permutations(IDS), cycle(["process", "torn"]))]
@@ -72,7 +72,7 @@ def test_no_record_is_lost_when_two_of_three_die_and_one_returns(
     assert {log_end(machines, node_id) for node_id in IDS} == {written}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("survivor", IDS)
 def test_survivor_accepts_writes_again_when_a_second_broker_returns(machines: Machines, survivor: int) -> None:
     """A commit that the survivor has not heard of must not block requests forever."""
@@ -110,7 +110,7 @@ def test_broker_can_restart_while_its_fencing_is_being_committed(machines: Machi
     assert machines.produce() is ErrorCode.NONE
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_node_that_only_the_controller_cannot_reach_is_replaced_and_rejoins(machines: Machines) -> None:
     """It is fenced because its heartbeats do not arrive. Clients are served meanwhile."""
     controller = machines.controller
@@ -130,7 +130,7 @@ def test_node_that_only_the_controller_cannot_reach_is_replaced_and_rejoins(mach
     assert logs == [3, 3, 3]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("again", [False, True], ids=["stays dead", "is back at once"])
 def test_partition_fails_over_when_its_leader_was_the_active_controller(machines: Machines, *, again: bool) -> None:
     """A new controller must be elected before it can fence the dead node, which may be back by then."""
@@ -159,7 +159,7 @@ def test_partition_fails_over_when_its_leader_was_the_active_controller(machines
 # Stopped before anything was opened.
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", ["process", "torn"])
 def test_stop_before_the_logs_were_opened_keeps_them_marked_for_recovery(machines: Machines, mode: str) -> None:
     """Without a quorum the node opens no logs, so the next start must still check them."""
@@ -179,7 +179,7 @@ def test_stop_before_the_logs_were_opened_keeps_them_marked_for_recovery(machine
     assert checkpoints(alone) == before
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_stop_before_the_logs_were_opened_keeps_the_clean_shutdown_marker(machines: Machines) -> None:
     for node_id in IDS:
         machines[node_id].broker.logs.flush_soon()
@@ -202,7 +202,7 @@ def checkpoints(machine: Machine) -> dict[str, bytes]:
     return {name: machine.storage.read(f"/data/{name}") for name in (RECOVERY_POINTS, HIGH_WATERMARKS)}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("intact", IDS)
 @pytest.mark.parametrize("away", ["cut off", "stopped"])
 def test_partition_waits_for_the_only_intact_replica_while_the_others_restart(machines: Machines, intact: int, away: str) -> None:

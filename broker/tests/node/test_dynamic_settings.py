@@ -39,7 +39,7 @@ def described(machines: Machines, node_id: int, name: str) -> tuple[str, int]:
     return entry.value, entry.config_source
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_cleaner_backoff_changes_per_broker_and_cluster_wide(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     cleaned: list[LogManager] = []
     monkeypatch.setattr(LogCleaner, "clean", lambda self, high_watermark_of: cleaned.append(self._logs))
@@ -100,7 +100,7 @@ def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Mach
     assert machines[2].broker.config.changed_by(shown).value("ssl.client.auth") == "none"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("settings", "code"),
     [
@@ -125,7 +125,7 @@ def test_accepted_settings_are_described_and_rejected_ones_are_not_stored(
         assert machines[1].broker.metadata.image.config(BROKER_RESOURCE, "1") == {}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_strict_broker_applies_kafkas_further_limits_to_changes() -> None:
     machines = Machines(request_strict_enable="true")
     machines.start()

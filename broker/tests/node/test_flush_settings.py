@@ -56,7 +56,7 @@ def codes(answers: list[Outcome]) -> list[int]:
     return [outcome.responses[0].partition_responses[0].error_code for outcome in answers if isinstance(outcome, ProduceResponse)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("slow", "acks", "waits"), [(LEADER, -1, True), (LEADER, 1, True), (FOLLOWER, -1, True), (FOLLOWER, 1, False)]
 )
@@ -68,7 +68,7 @@ def test_a_record_is_acknowledged_after_the_fsyncs(machines: Machines, slow: int
     assert took_ms < SLOW_MS + 100, "nobody waits for a fetch to time out"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_power_cut_of_all_brokers_loses_nothing_when_every_message_is_flushed() -> None:
     machines = Machines(log_flush_interval_messages="1")
     machines.start()
@@ -84,7 +84,7 @@ def test_power_cut_of_all_brokers_loses_nothing_when_every_message_is_flushed() 
     assert [log_of(machines, node_id).log_end_offset for node_id in IDS] == [20, 20, 20]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("acks", [-1, 1])
 def test_one_fsync_serves_many_requests(machines: Machines, acks: int) -> None:
     configure(machines, "flush.messages", "1")

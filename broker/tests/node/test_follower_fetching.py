@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.list_offsets import ListOffsetsPartition, 
 
 from .moving import Moving
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def with_a_record(**settings: str) -> Moving:

@@ -12,7 +12,7 @@ from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, 
 from .machines import IDS
 from .moving import Moving
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 RESERVE = f"/data/{RESERVE_FILE}"
 
 

@@ -84,7 +84,7 @@ def started(machine: Machine, **settings: str) -> Broker:
     return broker
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_plain_commits_are_compacted_without_waiting_for_the_cleaners_turn(machine: Machine) -> None:
     broker = started(machine, log_cleaner_backoff_ms="3600000")
     commit(broker, 1, 5)
@@ -98,7 +98,7 @@ def test_plain_commits_are_compacted_without_waiting_for_the_cleaners_turn(machi
     assert offsets(started(machine)) == {0: COMMITS - 1, 1: 5}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_markers_and_aborted_offsets_are_compacted_too(machine: Machine) -> None:
     broker = started(machine)
     for number in range(COMMITS):
@@ -109,7 +109,7 @@ def test_markers_and_aborted_offsets_are_compacted_too(machine: Machine) -> None
     assert offsets(started(machine)) == {0: COMMITS - 2}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("committed", [True, False])
 def test_an_open_transaction_outlives_any_number_of_commits(machine: Machine, *, committed: bool) -> None:
     broker = started(machine)
@@ -155,7 +155,7 @@ def test_idle_log_with_one_large_segment_is_compacted_too(machine: Machine) -> N
     assert offsets(started(machine)) == {0: COMMITS - 1}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_markers_with_a_delete_horizon_of_a_day_are_removed_early_too(machine: Machine) -> None:
     """Apache Kafka leaves such markers behind."""
     # Markers are kept for a time that follows the session timeout, so this gives them a horizon of a day.
@@ -180,7 +180,7 @@ def test_a_marker_is_fsynced_within_seconds(machine: Machine) -> None:
     assert log_of(broker).persisted_end_offset == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> None:
     three = Three(offsets_topic_replication_factor="3", **SETTINGS)
     three.nodes[1].services.groups.ensure_topic()
@@ -228,7 +228,7 @@ def is_in_sync(leader: Broker) -> bool:
     return not leader.services.replicas.is_under_replicated((CONSUMER_OFFSETS, 0))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() -> None:
     """Otherwise a replica that loses the marker in a power cut would commit the aborted offset with the next transaction."""
     three, leader, away = coordinated_by_three()
@@ -257,7 +257,7 @@ def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() 
     assert 1 not in markers(leader)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_markers_kept_during_an_outage_are_removed_soon_after_it() -> None:
     """Compaction must not wait until as much has been written again."""
     three, leader, away = coordinated_by_three()

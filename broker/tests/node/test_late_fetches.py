@@ -61,7 +61,7 @@ def assert_prompt(machines: Machines) -> None:
     assert len(machines.partition().isr) == len(IDS)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("version", "session_epoch", "later_by"),
     [
@@ -103,7 +103,7 @@ def test_an_old_offset_does_not_hold_the_high_watermark(machines: Machines) -> N
     assert machines.until(lambda: leader_replica(machines).high_watermark == 2) <= 600
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("version", "later_by"), [(4, 0), (17, -1), (17, 1000)])
 def test_fetch_from_another_process_does_not_advance_the_high_watermark(machines: Machines, version: int, later_by: int) -> None:
     slow = followers(machines)[0]
@@ -141,7 +141,7 @@ def test_a_follower_that_fetches_and_does_not_advance_leaves_the_isr(monkeypatch
     assert leader.followers[stuck].lag_ms(1, machines.time.now_ms) > 2000
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("version", [4, 7, 11])
 def test_fetch_version_without_diverging_epoch_gets_offset_out_of_range(machines: Machines, version: int) -> None:
     _, responses = send_follower_fetch(machines, followers(machines)[0], leader_replica(machines).log.log_end_offset + 5, version)

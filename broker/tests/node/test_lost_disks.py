@@ -17,7 +17,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 
 from .machines import IDS, Machine, Machines
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 METADATA = "/data/__cluster_metadata-0"
 ELECTIONS_MS = 5000  # Long enough for several elections.
 

@@ -23,7 +23,7 @@ from ..log.disk import records
 from ..scraped_metrics import ScrapedMetrics
 from .moving import Moving
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture

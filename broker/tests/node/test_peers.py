@@ -153,7 +153,7 @@ def test_pending_requests_fail_when_a_silent_broker_is_fenced(three: Machines, h
         assert [str(failure) for failure in refused] == [f"broker {node_id} is not alive"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_request_without_a_response_times_out(three: Machines, held: Held) -> None:
     outcomes = send(three, 2, 1)
     three.until(lambda: bool(outcomes))

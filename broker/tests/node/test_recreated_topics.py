@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequestGrou
 
 from .machines import Machines
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def commit(machines: Machines, group_id: str, offset: int) -> None:

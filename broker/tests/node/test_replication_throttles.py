@@ -9,7 +9,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 
 from .moving import Moving
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 RATE = 100_000  # Bytes per second.
 on_each_side = pytest.mark.parametrize("sides", ["leader", "follower", "leader follower"])
 

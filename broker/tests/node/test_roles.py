@@ -27,7 +27,7 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataR
 
 from .machines import Machine, Machines
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 ROLES = {"b": "broker", "c": "controller", "x": "broker,controller"}
 SESSION_MS = 9000  # broker.session.timeout.ms
 

@@ -80,7 +80,7 @@ def counted(machines: Machines, event: str) -> int:
     return sum(listener.counts[event] for machine in machines.up for listener in machine.broker.acceptor.sasl.values())
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_nodes_log_in_renew_their_sessions_and_survive_a_death() -> None:
     machines = cluster(connections_max_reauth_ms="5000")
     machines.create()
@@ -112,7 +112,7 @@ def test_a_changed_password_holds_on_every_node_and_after_a_restart_of_all() -> 
         assert isinstance(machines.ask(node_id, MetadataRequest()), MetadataResponse)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_node_with_a_wrong_password_stays_out_and_says_why(caplog: pytest.LogCaptureFixture) -> None:
     machines = cluster()
     machines[3].kill()
@@ -244,7 +244,7 @@ def test_a_client_that_does_not_renew_its_session_is_cut_off(machine: Machine) -
     assert broker.acceptor.sasl["PLAINTEXT"].counts["expired_connections_killed"] == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_many_simultaneous_logins_are_checked_a_few_per_turn(machine: Machine) -> None:
     """However many tokens arrive together, a turn of the loop checks few, and then reads the requests of others."""
     broker = machine.start(**SINGLE_NODE)

@@ -67,7 +67,7 @@ class Scene:
 
 
 @pytest.mark.parametrize("is_local", [False, True])
-@pytest.mark.full
+@pytest.mark.ci
 def test_queued_writes_are_merged_and_complete_in_order(is_local: bool) -> None:
     scene, ended = Scene(), []
     scene.asker = scene.coordinator if is_local else scene.asker
@@ -79,7 +79,7 @@ def test_queued_writes_are_merged_and_complete_in_order(is_local: bool) -> None:
     assert scene.log().log_end_offset == before + 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_partitions_of_a_group_are_batched_into_few_requests() -> None:
     scene = Scene(partitions=persister.KEYS_AT_ONCE + 10)
     outcomes = scene.call("summarize", "g", [key[1:] for key in scene.keys])[0]
@@ -99,7 +99,7 @@ def test_a_write_outlives_the_death_of_its_coordinator() -> None:
     assert scene.read().batches == [(1, 1, 2, 1), (3, 3, 2, 1)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_without_a_coordinator_every_call_eventually_fails() -> None:
     scene, ended = Scene(), []
     for node_id in set(IDS) - {scene.asker}:
@@ -123,7 +123,7 @@ def test_late_requests_do_not_undo_newer_state() -> None:
     assert (scene.read().start_offset, scene.read().batches) == (10, [(10, 11, 0, 1), (12, 12, 2, 1)])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_busy_log_stays_short_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state_shard, "SPARE_RECORDS_MAX", 20)
     scene = Scene(share_coordinator_snapshot_update_records_per_snapshot="7", offsets_load_buffer_size="5000")
@@ -141,7 +141,7 @@ def test_a_busy_log_stays_short_and_loses_nothing(monkeypatch: pytest.MonkeyPatc
     assert scene.read().batches == [(offset, offset, 2, 1) for offset in range(100, 200, 2)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_quiet_log_is_trimmed_to_its_snapshots_and_then_left_alone() -> None:
     scene = Scene(
         share_coordinator_cold_partition_snapshot_interval_ms="1000", share_coordinator_state_topic_prune_interval_ms="1000"

@@ -100,7 +100,7 @@ def after_a_cut(*accepted: int, restarts: int = 0) -> Queue:
     return queue
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("restarts", [0, 1])
 def test_records_written_before_the_first_fetch_are_delivered_and_only_once(restarts: int) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=restarts)
@@ -110,7 +110,7 @@ def test_records_written_before_the_first_fetch_are_delivered_and_only_once(rest
     assert queue.work() == [5]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_records_written_after_the_first_fetch_are_delivered() -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5)
     assert queue.work() == []
@@ -118,14 +118,14 @@ def test_records_written_after_the_first_fetch_are_delivered() -> None:
     assert queue.work() == [3]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_records_accepted_before_the_truncation_point_stay_accepted() -> None:
     queue = after_a_cut(1, 2, 3, 5)
     queue.produce(3)
     assert queue.work() == [0, 3, 4, 5]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("restarts", "written"), [(0, 2), (1, 4)])
 def test_truncation_is_detected_after_further_leader_changes(restarts: int, written: int) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=restarts)
@@ -134,7 +134,7 @@ def test_truncation_is_detected_after_further_leader_changes(restarts: int, writ
     assert queue.work() == list(range(3, 3 + written))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_records_are_delivered_if_a_leader_dies_before_repairing_the_state(monkeypatch: pytest.MonkeyPatch) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=1)
     queue.produce(4)
@@ -146,7 +146,7 @@ def test_records_are_delivered_if_a_leader_dies_before_repairing_the_state(monke
     assert queue.work() == [3, 4, 5, 6]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_reset_start_offset_is_not_mistaken_for_a_truncation() -> None:
     queue = Queue(restarts=0)
     queue.produce(2)

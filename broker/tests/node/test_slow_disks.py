@@ -42,7 +42,7 @@ def test_single_broker_with_a_slow_disk_starts_and_is_not_fenced(machine: Machin
     assert not broker.metadata.image.brokers[1].fenced
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("slow", IDS)
 def test_one_slow_disk_does_not_delay_the_cluster(machines: Machines, slow: int, caplog: pytest.LogCaptureFixture) -> None:
     """This holds even for the active controller's disk, because the other two are a majority."""
@@ -61,7 +61,7 @@ def test_one_slow_disk_does_not_delay_the_cluster(machines: Machines, slow: int,
     assert machines.partition().isr == IDS
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_slow_disks_of_a_majority_fence_no_broker(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
     """Metadata waits for the second of two slow disks; records are acknowledged, and nobody is fenced."""
     caplog.set_level(logging.WARNING)
@@ -76,7 +76,7 @@ def test_slow_disks_of_a_majority_fence_no_broker(machines: Machines, caplog: py
     assert (machines.controller, fencings(caplog)) == (controller, [])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("quick", IDS)
 def test_cluster_recovers_when_slow_disks_are_fast_again(machines: Machines, quick: int) -> None:
     """While a majority is slow, no quorum leader lasts long."""
@@ -92,7 +92,7 @@ def test_cluster_recovers_when_slow_disks_are_fast_again(machines: Machines, qui
     assert machines.produce() is ErrorCode.NONE
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_disk_that_hangs_for_good_ends_its_broker(machines: Machines) -> None:
     slow = machines.partition().leader
     machines[slow].storage.fsync_delay_ms = FOREVER_MS

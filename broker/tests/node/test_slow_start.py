@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, 
 
 from .machines import Machines
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 RECORDS = 40
 
 

@@ -24,7 +24,7 @@ from tinykraft_wire.record.records import iter_records
 from .conftest import Three
 from .test_internal_logs import SETTINGS, commit, end, markers, transaction
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 CONTROLLER_PORT = 9093
 COMPACTED = {"cleanup.policy": "compact", "delete.retention.ms": "3000", "segment.ms": "500", "min.cleanable.dirty.ratio": "0"}
 

@@ -113,7 +113,7 @@ def cluster(tmp_path: Path) -> Secured:
     return made
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_nothing_is_carried_in_clear_text(tmp_path: Path) -> None:
     cluster, carried = Secured(tmp_path), bytearray()
     cluster.wires.tap = lambda transport, parts: carried.extend(b"".join(parts))
@@ -136,7 +136,7 @@ def test_nothing_is_carried_in_clear_text(tmp_path: Path) -> None:
     assert {endpoint.security_protocol for node in nodes for endpoint in node.endpoints} == {1}  # 1 is the security protocol SSL.
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_killed_leader_is_replaced_long_before_its_session_ends(cluster: Secured) -> None:
     cluster.create()
     assert cluster.produce() is ErrorCode.NONE
@@ -148,7 +148,7 @@ def test_a_killed_leader_is_replaced_long_before_its_session_ends(cluster: Secur
     cluster.wait_until_in_sync()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -172,7 +172,7 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     assert not cluster[1].broker.failure_detector.in_doubt(3)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rejected_clients_are_logged_once_per_reason(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     trusting = {TRUST_STORE: str(cluster.authority.path)}
     # The expected log message, and the client settings that cause it.
@@ -187,7 +187,7 @@ def test_rejected_clients_are_logged_once_per_reason(cluster: Secured, caplog: p
         assert caplog.text.count(message) == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_principal_is_mapped_from_the_certificate_subject(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     rules = {f"{PREFIX}ssl.principal.mapping.rules": "RULE:CN=(.*),OU=shop/$1/L", f"{PREFIX}ssl.client.auth": "requested"}
     cluster = Secured(tmp_path, rules)
@@ -204,7 +204,7 @@ def test_principal_is_mapped_from_the_certificate_subject(tmp_path: Path, caplog
     }
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_handshakes_count_in_the_limit_of_connections(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     cluster = Secured(tmp_path, {"max.connections": "2"})
     cluster.start()
@@ -223,7 +223,7 @@ def test_a_node_that_brokers_would_not_trust_does_not_start(tmp_path: Path) -> N
         cluster[1].start()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_node_whose_certificate_has_expired_starts_and_takes_a_new_one(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -245,7 +245,7 @@ def test_with_sasl_certificates_are_asked_for_only_by_the_listeners_own_setting(
     assert [tls["ssl.client.auth"] for tls in asked] == ["none", "required", "requested", "required"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_changed_key_store_is_reloaded_and_open_connections_stay(cluster: Secured) -> None:
     before = cluster.certificate()
     open_before = [connection for connection in cluster[1].broker.acceptor.connections if connection.client_host == "client"]
@@ -255,7 +255,7 @@ def test_changed_key_store_is_reloaded_and_open_connections_stay(cluster: Secure
     assert open_before[0] in cluster[1].broker.acceptor.connections
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     issue, before = cluster.authority.issue, cluster.certificate()
     # The expected log message, and the key store content that causes it.
@@ -280,7 +280,7 @@ def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplo
     assert cluster.certificate() != before
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_key_store_can_be_replaced_by_dynamic_settings(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG)
     before = cluster.certificate()
@@ -306,7 +306,7 @@ def test_key_store_can_be_replaced_by_dynamic_settings(cluster: Secured, caplog:
     assert "s3cret" not in f"{caplog.text}{refusals}"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate(tmp_path: Path) -> None:
     cluster = Secured(tmp_path, {"max.connections": "2"})
     cluster.start()
@@ -319,7 +319,7 @@ def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate
     assert sum(connection.is_unauthenticated for connection in cluster[1].broker.acceptor.connections) == NEWCOMERS_MAX
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_time_for_a_login_begins_with_the_end_of_the_handshake(tmp_path: Path) -> None:
     protocols = "PLAINTEXT:SASL_SSL,CONTROLLER:SSL"
     jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=n password=p user_n=p;"

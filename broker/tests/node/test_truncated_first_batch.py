@@ -13,7 +13,7 @@ from tinykraft_wire.record.builder import build_batch
 
 from .machines import IDS, Machines
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def test_a_leader_that_returns_waits_for_the_batch_that_it_has_lost() -> None:

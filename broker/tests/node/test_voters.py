@@ -55,7 +55,7 @@ KAFKA_SNAPSHOT = b64decode(
 )
 KAFKA_DIRECTORY = UUID("b0f9cedf-3ce1-4ed9-ba05-73dd8d9d6fb9")
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def first_voters(*ids: int) -> VoterSet:

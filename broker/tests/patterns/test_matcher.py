@@ -55,7 +55,7 @@ def random_pattern(rng: random.Random, depth: int) -> str:
     return rng.choice([left + right, f"{left}|{right}", f"({left}|{right})", f"(?:{left}){repetition}{right}"])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_results_match_the_re_module_for_random_patterns(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(matcher, "REMEMBERED_MAX", 50)  # a tiny cache, so that it overflows
     rng = random.Random(1)

@@ -52,7 +52,7 @@ answers: dict[type, st.SearchStrategy[Any]] = {
 }
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(st.data(), st.sampled_from([1, 4]))
 def test_no_message_breaks_the_core(data: st.DataObject, node_id: int) -> None:
     disk = Disk(entries=[Entry(1, "a"), Entry(3, "b")])

@@ -41,7 +41,7 @@ def agreeing(first: list[int], other: list[int]) -> int:
     return count
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(two_logs())
 def test_repeated_truncation_leaves_a_prefix_of_the_leaders_log(both: tuple[list[int], list[int]]) -> None:
     leader, follower = both

@@ -136,7 +136,7 @@ def test_when_committed_waits_for_earlier_appends() -> None:
     assert responded == ["at once", "later"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("mode", ["process", "torn"])
 def test_acknowledged_records_survive_crashes(mode: str) -> None:
     for seed in range(60):
@@ -248,7 +248,7 @@ def test_nothing_is_acknowledged_after_a_failed_fsync(number: int) -> None:
     assert [failure.errno for failure in voter.failures] == [number]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_append_is_rejected_when_too_many_are_pending() -> None:
     voter = Voter()
     voter.lead()

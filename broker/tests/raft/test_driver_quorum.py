@@ -45,7 +45,7 @@ def ask(quorum: Quorum, target: Voter, request: Request) -> Outcome:
     return outcome
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_three_voters_agree_soon_on_a_leader() -> None:
     for seed in range(20):
         quorum = Quorum(3, seed)
@@ -117,7 +117,7 @@ def test_without_a_majority_nothing_is_answered_and_the_leader_gives_up() -> Non
     assert leader.listener.heard[-1].startswith("nobody leads")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", soak_after(3, range(10)))
 def test_a_dead_leader_is_replaced_and_nothing_answered_is_lost(seed: int) -> None:
     quorum = Quorum(3, seed)
@@ -141,7 +141,7 @@ def test_a_dead_leader_is_replaced_and_nothing_answered_is_lost(seed: int) -> No
         assert node.listener.values[0] == b"a" and node.listener.values[-1] == b"c"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", soak_after(6, range(20)))
 def test_failure_detection_makes_failover_fast(seed: int) -> None:
     quorum = Quorum(3, seed)
@@ -217,7 +217,7 @@ def test_old_leader_truncates_records_that_the_new_leader_lacks() -> None:
     assert old.log.epochs.entries == leader.log.epochs.entries
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_an_observer_follows_and_has_no_vote() -> None:
     quorum = Quorum(3, observers=1)
     observer = quorum.nodes[4]
@@ -286,7 +286,7 @@ def test_old_metadata_that_cannot_be_dropped_now_is_dropped_later(monkeypatch: p
     assert node.failures == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_follower_that_is_far_behind_begins_with_a_snapshot() -> None:
     quorum = Quorum(3, settings=SMALL)
     quorum.start()
@@ -377,7 +377,7 @@ def test_fetch_of_a_missing_or_foreign_snapshot_is_rejected() -> None:
     assert foreign.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID  # type: ignore[union-attr]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", soak_after(2, range(6)))
 def test_acknowledged_records_survive_random_crashes(seed: int) -> None:
     """At most one machine at a time loses what was not fsynced; any number of processes die."""
@@ -461,7 +461,7 @@ def test_listener_may_call_the_driver_from_its_callback() -> None:
     assert quorum.leader is leader
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_leader_with_a_full_disk_hands_over_to_another() -> None:
     """The quorum keeps committing, and the old leader catches up once it has space."""
     for seed in range(10):

@@ -16,7 +16,7 @@ SEEDS_MAX = 1500
 
 
 @pytest.mark.parametrize(("size", "seeds"), [(3, 40), (5, 40), pytest.param(3, 120, marks=pytest.mark.soak)])
-@pytest.mark.full
+@pytest.mark.ci
 def test_invariants_hold_under_random_faults(size: int, seeds: int) -> None:
     seen: dict[str, int] = {}
     for seed in range(seeds):

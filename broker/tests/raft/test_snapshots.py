@@ -64,7 +64,7 @@ def test_snapshot_can_be_read_as_batches_and_as_byte_ranges() -> None:
     assert store.read(SNAPSHOT, len(data) - 5, 100) == data[-5:]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("settle", range(6))
 def test_snapshot_is_complete_or_absent_after_a_power_cut(settle: int) -> None:
     for seed in range(20):

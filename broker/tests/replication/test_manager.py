@@ -455,7 +455,7 @@ def test_reelected_leader_starts_a_new_epoch_in_its_log() -> None:
     assert partition.log.epochs.entries == [(0, 0), (1, 2)]  # (epoch, first offset)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_many_leader_changes_touch_no_file() -> None:
     """New epochs are written with the next flush; after an earlier crash they are recovered from the batch headers."""
     count = 330

@@ -43,13 +43,13 @@ def after_each_fetch(cluster: Cluster, node_id: int, has) -> list[int]:
     return counts
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_each_part_is_acknowledged_by_the_next_fetch(cluster: Cluster) -> None:
     committed = after_each_fetch(cluster, 1, lambda partition: partition.high_watermark == 1)
     assert committed == [0, FILLED_PER_TURN, 2 * FILLED_PER_TURN, MANY]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_new_log_start_offsets_come_in_parts(cluster: Cluster) -> None:
     cluster.catch_up(2)
     for index in range(MANY):
@@ -58,7 +58,7 @@ def test_new_log_start_offsets_come_in_parts(cluster: Cluster) -> None:
     assert deleted == [FILLED_PER_TURN, 2 * FILLED_PER_TURN, MANY, MANY]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_new_high_watermarks_come_in_parts() -> None:
     count, learned = 4 * FILLED_PER_TURN, [0]
     cluster = with_partitions(count)

@@ -12,7 +12,7 @@ from .cluster_stage import ClusterStage
 from .stage import ReplicationStage
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("path", scenario_files(__file__), ids=lambda path: path.stem)
 def test_scenario_gives_the_expected_output(path: Path, rewrite: bool) -> None:
     stage = ClusterStage() if path.stem.startswith("replicas_") else ReplicationStage()

@@ -122,7 +122,7 @@ def test_an_expiry_in_milliseconds_is_refused_unless_sessions_are_limited() -> N
     assert with_unsigned_token(offers({"connections.max.reauth.ms": "1000"})["OAUTHBEARER"], 10**12).user == "alice"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_unsigned_tokens_need_no_optional_dependency() -> None:
     code = "import sys; sys.modules['jwt'] = sys.modules['cryptography'] = None; import tinykraft.sasl.listeners"
     subprocess.run([sys.executable, "-c", code], check=True)

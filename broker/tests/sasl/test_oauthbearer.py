@@ -86,7 +86,7 @@ def test_a_token_without_the_providers_signature_is_refused_in_two_steps(provide
             login.evaluate(message(provider.token()))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("declared", "users"), [({}, ["alice", "alice", None]), ({"alg": "RS256"}, ["alice", None, None])])
 def test_a_key_verifies_its_declared_algorithm_or_else_all_of_its_type(
     provider: IdentityProvider, declared: dict[str, str], users: list[str | None]

@@ -305,7 +305,7 @@ sys.exit(start.main(sys.argv[1:]))
 """
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_starting_broker_imports_only_the_listed_modules(tmp_path: Path) -> None:
     """Imports determine start time and memory, so a new import at startup must be added to these lists deliberately."""
     listeners = "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"

@@ -25,7 +25,7 @@ def by_offset(batches: list[StoredBatch], start: int) -> dict[int, tuple[int, in
     return {offset: batch[2:] for batch in ranked for offset in range(max(batch.first_offset, start), batch.last_offset + 1)}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(BATCHES, st.integers(-1, 30))
 def test_each_offset_has_its_highest_count_and_state_in_the_fewest_batches(batches: list[StoredBatch], start: int) -> None:
     merged = merge(batches, start)

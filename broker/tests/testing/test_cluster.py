@@ -46,7 +46,7 @@ def repair_cluster(cluster: Cluster) -> Iterator[None]:
     cluster.mend()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_entering_waits_for_a_broker_whose_metadata_lags(monkeypatch: pytest.MonkeyPatch) -> None:
     late = Cluster(2, controllers=1, partitionable=True)
     start_second = late.brokers[2].start
@@ -65,7 +65,7 @@ def test_entering_waits_for_a_broker_whose_metadata_lags(monkeypatch: pytest.Mon
     assert listed_ids == [1, 2]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_cluster_starts_although_its_settings_refuse_our_connections() -> None:
     login = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b";'
     settings = {
@@ -78,7 +78,7 @@ def test_a_cluster_starts_although_its_settings_refuse_our_connections() -> None
         guarded.metadata()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_cluster_reports_its_leaders_isr_and_controller(cluster: Cluster) -> None:
     assert cluster.leader_of("t", 0) in cluster.ids
     assert cluster.isr_of("t", 0) == [1, 2, 3]
@@ -86,7 +86,7 @@ def test_cluster_reports_its_leaders_isr_and_controller(cluster: Cluster) -> Non
     assert len(cluster.bootstrap_servers.split(",")) == 3
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_unknown_partition_and_node_raise_lookup_errors(cluster: Cluster) -> None:
     with pytest.raises(LookupError, match=r"partition 0 of topic 'typo' does not exist"):
         cluster.leader_of("typo", 0, timeout_s=0)
@@ -94,7 +94,7 @@ def test_unknown_partition_and_node_raise_lookup_errors(cluster: Cluster) -> Non
         cluster.kill(7)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_killed_leader_is_replaced(cluster: Cluster) -> None:
     leader = cluster.leader_of("t", 0)
     cluster.kill(leader)
@@ -106,21 +106,21 @@ def test_a_killed_leader_is_replaced(cluster: Cluster) -> None:
     assert cluster.isr_of("t", 0) == [1, 2, 3]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_killed_controller_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
     cluster.kill(controller)
     cluster._wait(lambda: cluster.controller_id() != controller, "the killed broker is still the controller")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_cluster_recovers_after_all_brokers_are_killed(cluster: Cluster) -> None:
     cluster.kill(*cluster.ids)
     cluster.start(*cluster.ids)
     cluster.wait_until_in_sync()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_restarted_broker_rejoins_the_isr(cluster: Cluster) -> None:
     leader = cluster.leader_of("t", 0)
     cluster.restart(leader)
@@ -128,7 +128,7 @@ def test_restarted_broker_rejoins_the_isr(cluster: Cluster) -> None:
     assert cluster.isr_of("t", 0) == [1, 2, 3]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_controller_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
     cluster.partition([controller], [node_id for node_id in cluster.ids if node_id != controller])
@@ -140,7 +140,7 @@ def test_a_controller_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     cluster.wait_until_in_sync()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_mend_does_not_trust_the_stale_metadata_of_a_reconnected_broker(cluster: Cluster) -> None:
     cluster.partition([1], [2, 3])
     cluster._wait(lambda: cluster.isr_of("t", 0) == [2, 3], "broker 1 is still in the ISR")

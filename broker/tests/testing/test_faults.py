@@ -150,7 +150,7 @@ def test_fetch_fault_forces_an_incremental_fetch_to_become_a_full_one(faults, to
 
 
 @pytest.mark.parametrize("protocol", [{"heartbeat.interval.ms": 50}, {"group.protocol": "consumer"}])
-@pytest.mark.full
+@pytest.mark.ci
 def test_rebalance_fault_revokes_and_reassigns_partitions(broker, faults, topic, protocol) -> None:
     group, events = secrets.token_hex(4), []
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group, **protocol}
@@ -168,7 +168,7 @@ def test_rebalance_fault_revokes_and_reassigns_partitions(broker, faults, topic,
         assert consumer.assignment() == [TopicPartition(topic, 0)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_classic_member_of_a_consumer_group_rebalances(broker, faults, topic) -> None:
     """The group uses the KIP-848 protocol, because `other` created it, and the second member uses the classic protocol."""
     group, assignments = secrets.token_hex(4), []
@@ -243,7 +243,7 @@ def group_of(topic: str) -> dict[str, object]:
     return {"group_id": topic, "auto_offset_reset": "earliest", "enable_auto_commit": False, "fetch_max_wait_ms": 50}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("through", [through_kafka_python, through_aiokafka])
 def test_other_client_libraries_recover_from_a_fault_at_every_step(broker, faults, topic, through) -> None:
     asked = [
@@ -267,7 +267,7 @@ def test_faults_require_exactly_one_open_with_block(broker, faults) -> None:
         pass
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_cluster_counts_hits_across_brokers_and_ignores_inter_broker_requests() -> None:
     with Cluster(3) as cluster, cluster.faults() as faults:
         topic = create_topic(cluster.bootstrap_servers, "t", 1, {})

@@ -80,7 +80,7 @@ def test_asking_for_too_many_ports_raises_os_error(outgoing: Path) -> None:
         free_ports(TRIED + 1)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_block_of_ports_is_reserved_whole_or_not_at_all_and_can_be_released() -> None:
     def is_free_for_others(port: int) -> bool:
         program = f"from tinykraft.testing.ports import claim; claim({port})"

@@ -44,7 +44,7 @@ def produce(broker: BrokerProcess, topic: str) -> tuple[int, int]:
     return response.error_code, response.base_offset
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_restart_keeps_the_port_and_the_records() -> None:
     with BrokerProcess() as broker:
         topic, port = create_topic(broker.bootstrap_servers, "t", 1, {}), broker.port
@@ -56,7 +56,7 @@ def test_restart_keeps_the_port_and_the_records() -> None:
         assert produce(broker, topic) == (ErrorCode.NONE, 1)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_full_disk_rejects_writes_until_it_is_freed() -> None:
     with BrokerProcess() as broker:
         topic = create_topic(broker.bootstrap_servers, "t", 1, {"retention_ms": 60_000})
@@ -69,7 +69,7 @@ def test_full_disk_rejects_writes_until_it_is_freed() -> None:
         assert produce(broker, topic) == (ErrorCode.NONE, 1)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_paused_broker_answers_only_after_resume_and_then_stops_cleanly() -> None:
     with BrokerProcess() as broker, ThreadPoolExecutor() as pool:
         broker.pause()
@@ -84,7 +84,7 @@ def test_paused_broker_answers_only_after_resume_and_then_stops_cleanly() -> Non
     assert not broker.directory.exists()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform == "win32", reason="it forks; test_command.py kills a broker's parent on Windows too")
 def test_broker_exits_when_its_parent_is_killed(tmp_path: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", PARENT_PROGRAM, str(tmp_path)], stdout=subprocess.PIPE, text=True) as starter:

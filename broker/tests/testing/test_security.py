@@ -63,7 +63,7 @@ def with_aiokafka(settings: ClientSettings, topic: str) -> None:
     asyncio.run(send())
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("send", [with_confluent_kafka, with_kafka_python, with_aiokafka])
 def test_only_a_user_with_the_right_writes(broker: BrokerThread, send: Any) -> None:
     topic = new_topic(broker)
@@ -74,7 +74,7 @@ def test_only_a_user_with_the_right_writes(broker: BrokerThread, send: Any) -> N
         send(broker.client("guest"), topic)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_properties_file_works_as_command_config(broker: BrokerThread, capsys: pytest.CaptureFixture[str]) -> None:
     topic = new_topic(broker)
     for user, is_seen in (("shop", True), ("guest", False)):
@@ -83,7 +83,7 @@ def test_properties_file_works_as_command_config(broker: BrokerThread, capsys: p
         assert (topic in capsys.readouterr().out) == is_seen
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_changed_rights_survive_a_restart(tmp_path: Path) -> None:
     security = Security(users=USERS, passwords=PASSWORD)
     with BrokerProcess({"super.users": "User:other"}, tmp_path, security=security) as broker:
@@ -105,7 +105,7 @@ def test_changed_rights_survive_a_restart(tmp_path: Path) -> None:
         with_confluent_kafka(again.client("shop"), topic)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_brokers_and_clients_log_in_with_unsigned_tokens() -> None:
     # A broker that does not know the new topic yet would otherwise refuse the producer for lacking the right to create it.
     settings = {"auto.create.topics.enable": "false"}
@@ -125,7 +125,7 @@ def test_brokers_and_clients_log_in_with_unsigned_tokens() -> None:
             producer.send("orders-1", b"x").get(WAIT_S)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_plain_broker_has_settings_but_no_users() -> None:
     with BrokerThread() as broker:
         for send in (with_confluent_kafka, with_kafka_python, with_aiokafka):
@@ -134,7 +134,7 @@ def test_a_plain_broker_has_settings_but_no_users() -> None:
             broker.client("alice")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [

@@ -9,7 +9,7 @@ from tinykraft.testing import BrokerProcess, BrokerThread, Cluster, settings
 from tinykraft.testing.ports import free_ports
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("kind", "listeners"),
     [

@@ -12,7 +12,7 @@ from board_cli.errors import CliError
 from confluent_kafka import Consumer, Producer, TopicPartition
 from tinykraft.testing import BrokerThread
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MARKUP = "[/red]:smile:"
 
 

@@ -76,7 +76,7 @@ def test_stale_lock_can_be_taken_on_nfs(tmp_path: Path, monkeypatch: pytest.Monk
     held.release()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_taking_a_held_lock_raises_with_the_holders_pid(tmp_path: Path) -> None:
     path = tmp_path / "lock"
     with another_process_holds(path) as process:
@@ -115,7 +115,7 @@ def test_a_child_holds_the_lock_that_its_parent_hands_over(tmp_path: Path) -> No
     lock.take(path).release()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_exactly_one_of_many_competing_processes_gets_the_lock(tmp_path: Path) -> None:
     """They start on a stale lock file, which each of them tries to remove."""
     path = tmp_path / "lock"

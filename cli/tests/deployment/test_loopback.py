@@ -19,7 +19,7 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("name", ["http_proxy", "HTTP_PROXY", "all_proxy"])
 def test_proxy_variables_are_ignored(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     for variable in ("no_proxy", "NO_PROXY"):

@@ -15,7 +15,7 @@ from board_cli.kubernetes.__main__ import before_upgrade, setup
 from peers.valkey import valkey
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("step", [setup, pytest.param(before_upgrade, marks=pytest.mark.soak)])
 def test_external_valkey_with_an_eviction_policy_fails_the_step(
     step: Callable[..., None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]

@@ -134,7 +134,7 @@ def test_stopping_the_container_during_a_hold_starts_no_child(container):
     assert container.output.read_text().count("started") == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_fault_ends_when_the_heartbeats_stop(tmp_path, monkeypatch):
     monkeypatch.setattr(parent_client, "HEARTBEAT_SECONDS", 3600)
     with running(tmp_path, lease_seconds=1.0) as container:

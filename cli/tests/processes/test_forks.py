@@ -93,7 +93,7 @@ def test_forked_process_is_like_a_new_program_that_has_imported_the_modules(fami
     assert (first["parent"], first["leads"], first["word"], first["home"]) == (os.getpid(), True, "hello", None)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("code", "end", "last_line"),
     [
@@ -111,7 +111,7 @@ def test_exit_status_and_last_output_of_a_forked_process_are_reported(
     assert (child.end_of(), child.log_tail().splitlines()[-1].strip()) == (end, last_line)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_forked_processes_survive_their_server_which_is_then_restarted(family: Family) -> None:
     first, server = family.start(family.spec(SLEEPER)), family.forks.pid
     assert server is not None
@@ -125,7 +125,7 @@ def test_forked_processes_survive_their_server_which_is_then_restarted(family: F
     assert not second.ends_within(0.05) and second.end_of() == "killed by SIGKILL"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_server_that_hangs_is_replaced(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
     spec = family.spec(SELF_PORTRAIT)
     family.portrait(spec)
@@ -137,7 +137,7 @@ def test_a_server_that_hangs_is_replaced(family: Family, monkeypatch: pytest.Mon
     assert "colorsys" in family.portrait(spec)["modules"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_server_that_fails_at_its_first_fork_is_not_tried_again(family: Family) -> None:
     family.forks = Forks(family.layout, lambda: None, family.output.append, (".relative",))  # Importing this name fails.
     assert [family.portrait(family.spec(SELF_PORTRAIT))["word"] for _ in range(2)] == ["hello", "hello"]
@@ -155,7 +155,7 @@ def test_without_prctl_processes_start_as_new_programs(family: Family, monkeypat
     assert (family.forks.pid, family.output) == (None, [])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("forked", [True, False])
 def test_shared_modules_are_preloaded_only_during_startup(family: Family, forked: bool) -> None:
     spec = replace(family.spec(SELF_PORTRAIT), shares=("sched",), forked=forked)
@@ -167,7 +167,7 @@ def test_shared_modules_are_preloaded_only_during_startup(family: Family, forked
     assert "sched" not in family.portrait(spec)["modules"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_invalid_setting_is_reported_by_the_process_and_not_the_server(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOG_LEVEL", "loud")
     spec = family.layout.manage_process(SERVICES["popular"], "popular", "check")
@@ -177,7 +177,7 @@ def test_invalid_setting_is_reported_by_the_process_and_not_the_server(family: F
     assert child.refused and "LOG_LEVEL='loud' is not allowed" in child.log_tail()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_server_and_forked_processes_die_with_the_supervisor(family: Family) -> None:
     family.spec(SLEEPER)
     code = """
@@ -199,7 +199,7 @@ time.sleep(600)
     wait_until(lambda: not any(map(is_alive, pids)), "their end")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("modules", [MODULES, BROKER_MODULES], ids=["services", "brokers"])
 def test_preloaded_modules_open_no_file_start_no_thread_and_read_no_settings(modules: tuple[str, ...]) -> None:
     code = """

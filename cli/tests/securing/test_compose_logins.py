@@ -34,7 +34,7 @@ def test_secrets_are_written_for_the_mounted_volumes_with_only_the_brokers_depen
     assert "user_article=" in (tmp_path / "secrets/brokers/jaas.conf").read_text()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_an_added_service_gets_a_scram_user_and_keeps_its_password(tmp_path: Path) -> None:
     login = f'sasl.mechanism=PLAIN\nsasl.jaas.config={PLAIN_MODULE} required username="admin" password="of-admin";'
     (tmp_path / "client.properties").write_text(f"security.protocol=PLAINTEXT\n{login}\n")

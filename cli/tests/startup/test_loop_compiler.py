@@ -28,7 +28,7 @@ def test_nothing_is_compiled_without_a_request(monkeypatch: pytest.MonkeyPatch) 
     assert started == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_stop_ends_the_compiler_and_removes_its_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     os.mkfifo(tmp_path / "pipe")
     monkeypatch.setenv("PIPE", str(tmp_path / "pipe"))

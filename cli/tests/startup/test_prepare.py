@@ -52,7 +52,7 @@ def test_topic_creation_is_idempotent_and_event_topics_have_unlimited_retention(
         assert retention == dict.fromkeys(events, "-1") | dict.fromkeys(queues, "86400000")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("name", "value"), [("retention.ms", "604800000"), ("retention.bytes", "1000000"), ("cleanup.policy", "compact")]
 )
@@ -85,7 +85,7 @@ def forbidden(names: list[Any]) -> dict[Any, "Future[None]"]:
     return dict.fromkeys(names, future)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_account_without_admin_rights_works_if_the_topics_exist(monkeypatch: pytest.MonkeyPatch) -> None:
     with BrokerThread() as broker:
         prepare.create_topics(broker.bootstrap_servers, go_on)
@@ -100,7 +100,7 @@ def test_account_without_admin_rights_works_if_the_topics_exist(monkeypatch: pyt
             prepare.create_topics(broker.bootstrap_servers, go_on)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_new_topics_get_three_replicas_and_an_existing_one_with_one_gets_a_warning() -> None:
     with Cluster(3, {"default.replication.factor": "1", "min.insync.replicas": "1"}) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
@@ -112,7 +112,7 @@ def test_new_topics_get_three_replicas_and_an_existing_one_with_one_gets_a_warni
         assert len(admin.list_topics(timeout=30).topics[TOPICS[1]].partitions[0].replicas) == 3
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_topic_creation_times_out_without_a_broker_and_can_be_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(prepare, "REQUEST_TIMEOUT_SECONDS", 0.3)
     monkeypatch.setattr(prepare, "CREATE_TIMEOUT_SECONDS", 0.5)
@@ -122,7 +122,7 @@ def test_topic_creation_times_out_without_a_broker_and_can_be_cancelled(monkeypa
         prepare.create_topics("127.0.0.1:1", stop)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("api", "error", "topic"),
     [
@@ -141,7 +141,7 @@ def test_topic_creation_waits_longer_for_a_slow_cluster(
         assert fault.hits == 5
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_topic_creation_names_a_topic_that_never_appears(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(prepare, "CREATE_TIMEOUT_SECONDS", 0)
     monkeypatch.setattr(prepare, "_SLOW_CLUSTER_TIMEOUT_SECONDS", 0)
@@ -204,7 +204,7 @@ def test_only_the_zeros_at_the_end_of_valkeys_file_are_removed(tmp_path: Path, c
     assert path.read_bytes() == content
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_migration_creates_the_tables_and_can_be_repeated(tmp_path: Path) -> None:
     for _ in range(2):
         stores.migrate(Layout(tmp_path), SERVICES["article"], go_on)
@@ -215,7 +215,7 @@ def test_migration_creates_the_tables_and_can_be_repeated(tmp_path: Path) -> Non
     assert len(tables) > 3
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_failed_migration_is_reported_with_its_output(tmp_path: Path) -> None:
     (tmp_path / "article" / "db.sqlite3").mkdir(parents=True)
     with pytest.raises(CliError, match=r"(?s)manage.py migrate of article failed:\n.*unable to open database file"):
@@ -229,7 +229,7 @@ def test_a_migration_ends_when_the_board_is_asked_to_stop(tmp_path: Path) -> Non
     assert time.monotonic() - began < 10
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_keys_are_created_once_and_only_web_gets_the_private_ones(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     stores.make_keys(layout, go_on)

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-pytestmark = [pytest.mark.full, pytest.mark.skipif(sys.platform != "linux", reason="other systems do not fork")]
+pytestmark = [pytest.mark.ci, pytest.mark.skipif(sys.platform != "linux", reason="other systems do not fork")]
 PROGRAM = """
 import os, sys, time
 from board_cli.errors import CliError

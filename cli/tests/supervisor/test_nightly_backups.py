@@ -26,7 +26,7 @@ from board_cli.supervisor.nightly_backups import NightlyBackups
 from local_http import LocalHTTPServer
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 TOTAL, RESERVE = 100_000, 10_000
 WRITE = 'head -c 1000 /dev/zero >"$5"'  # $5 is the archive's path.
 

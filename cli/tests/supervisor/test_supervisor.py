@@ -31,7 +31,7 @@ def supervised(tmp_path: Path) -> Iterator[Supervised]:
         yield supervisor
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
 def test_children_start_in_order_and_a_signal_stops_all_of_them(supervised: Supervised, number: int) -> None:
     supervised.start("store=good", "web=good", "worker=good")
@@ -55,7 +55,7 @@ def test_children_start_in_order_and_a_signal_stops_all_of_them(supervised: Supe
     assert list((supervised.layout.data / "run").iterdir()) == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_dead_child_is_reported_and_restarted_with_backoff(supervised: Supervised) -> None:
     supervised.start("store=good", "web=good")
     supervised.until("ready")
@@ -71,7 +71,7 @@ def test_dead_child_is_reported_and_restarted_with_backoff(supervised: Supervise
     assert supervised.state().processes[1].restarts == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_child_that_dies_during_startup_is_restarted(supervised: Supervised) -> None:
     supervised.start("store=once", "web=good")
     supervised.until("ready")
@@ -81,7 +81,7 @@ def test_child_that_dies_during_startup_is_restarted(supervised: Supervised) -> 
     assert len(supervised.pids("store")) == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_child_that_never_starts_fails_the_start_with_its_log_tail(supervised: Supervised) -> None:
     supervised.start("store=good", "web=dies")
     assert supervised.end() == 1
@@ -93,7 +93,7 @@ def test_child_that_never_starts_fails_the_start_with_its_log_tail(supervised: S
     assert list((supervised.layout.data / "run").iterdir()) == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_child_that_rejects_a_setting_is_not_restarted(supervised: Supervised) -> None:
     supervised.start("store=good", "web=refuses")
     assert supervised.end() == 1
@@ -101,7 +101,7 @@ def test_child_that_rejects_a_setting_is_not_restarted(supervised: Supervised) -
     assert len(supervised.pids("web")) == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_process_that_fails_after_startup_keeps_being_restarted(supervised: Supervised) -> None:
     """The rest of the board keeps running, and the cause, such as a full disk, may go away."""
     supervised.start("store=good", "web=good")
@@ -118,7 +118,7 @@ def test_process_that_fails_after_startup_keeps_being_restarted(supervised: Supe
     supervised.until("web is ready again")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_child_that_ignores_sigterm_is_killed_and_reported(supervised: Supervised) -> None:
     supervised.start("store=good", "web=stubborn", "worker=stubborn")
     supervised.until("ready")
@@ -131,7 +131,7 @@ def test_child_that_ignores_sigterm_is_killed_and_reported(supervised: Supervise
     assert supervised.left_behind() == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_suspended_child_exits_at_shutdown_without_being_killed(supervised: Supervised) -> None:
     supervised.start("store=good", "web=good")
     supervised.until("ready")
@@ -141,7 +141,7 @@ def test_suspended_child_exits_at_shutdown_without_being_killed(supervised: Supe
     assert not [line for line in supervised.output if "was killed" in line]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's PR_SET_PDEATHSIG")
 def test_children_die_with_a_killed_supervisor_and_the_next_one_starts(supervised: Supervised) -> None:
     supervised.start("store=good", "web=stubborn")
@@ -154,7 +154,7 @@ def test_children_die_with_a_killed_supervisor_and_the_next_one_starts(supervise
     supervised.until("ready")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_second_supervisor_fails_with_the_pid_of_the_first(supervised: Supervised) -> None:
     supervised.start("store=good")
     supervised.until("ready")
@@ -167,7 +167,7 @@ def test_second_supervisor_fails_with_the_pid_of_the_first(supervised: Supervise
     assert len(supervised.pids("store")) == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_sigterm_during_startup_stops_the_supervisor(supervised: Supervised) -> None:
     supervised.start("store=dies", "web=good")
     supervised.until("store died")
@@ -177,7 +177,7 @@ def test_sigterm_during_startup_stops_the_supervisor(supervised: Supervised) -> 
     assert supervised.pids("web") == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_stopped_child_stays_down_until_it_is_restarted(supervised: Supervised) -> None:
     layout = supervised.layout
     supervised.start("store=good", "worker=stubborn")

@@ -73,7 +73,7 @@ def data(tmp_path: Path) -> Path:
     return layout.data
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_truncated_or_corrupted_archive_never_yields_wrong_contents() -> None:
     whole = written(MEMBERS)
     assert read(whole) == MEMBERS

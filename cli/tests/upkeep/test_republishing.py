@@ -69,7 +69,7 @@ def interrupt_purge(data, number: int, kind: str) -> int:
     return int(pid_file.read_text())
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux kills a child with its parent")
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
 def test_a_step_ends_with_its_purge(tmp_path, number) -> None:
@@ -77,7 +77,7 @@ def test_a_step_ends_with_its_purge(tmp_path, number) -> None:
     wait_until(lambda: not is_alive(step) and not Record(tmp_path).is_running(), "the end of the step and of the lock")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_step_that_survives_its_purge_keeps_the_lock(tmp_path) -> None:
     step = interrupt_purge(tmp_path, signal.SIGKILL, "orphan")
     try:

@@ -95,7 +95,7 @@ def test_unknown_event_types_are_skipped_and_malformed_events_counted() -> None:
     assert view.articles["1"].likes.count == 0
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_topics_are_read_from_the_beginning_to_their_end() -> None:
     with BrokerThread() as broker:
         create_topics(broker.bootstrap_servers, lambda: None)
@@ -111,7 +111,7 @@ def test_the_topics_are_read_from_the_beginning_to_their_end() -> None:
         assert groups.valid == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_reading_ends_at_a_trailing_transaction_marker() -> None:
     with BrokerThread({"transaction.state.log.num.partitions": "1"}) as broker:
         create_topics(broker.bootstrap_servers, lambda: None)

@@ -11,7 +11,7 @@ from tinykraft_celery.options import Options
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_broker_that_timed_out_is_not_asked_first_for_metadata() -> None:
     # Like a stopped process, a socket that only listens accepts connections and never responds.
     with socket.create_server(("127.0.0.1", 0)) as hanging, BrokerThread() as broker:

@@ -14,7 +14,7 @@ from celery.exceptions import WorkerLostError
 from repeats import soak_after
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def test_four_workers_share_one_partition_and_a_delayed_task_survives_their_death(project):

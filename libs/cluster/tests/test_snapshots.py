@@ -40,7 +40,7 @@ def produce(broker: BrokerProcess, topic: str, partition: int, *ages_ms: int, va
         assert producer.flush(TIMEOUT_SECONDS) == 0
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_snapshot_shows_the_lag_of_a_group_in_records_and_seconds(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], protocol: str
@@ -91,7 +91,7 @@ def test_lag_in_seconds_is_found_for_several_groups_and_large_batches(
     assert behind == [pytest.approx(hours * 3600, abs=TIMEOUT_SECONDS) for hours in (2, 2, 1, 1)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_number_of_requests_does_not_grow_with_partitions_and_groups(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -133,7 +133,7 @@ def test_number_of_requests_does_not_grow_with_partitions_and_groups(
 
 
 @pytest.mark.parametrize("leads", [False, True], ids=["follower", "controller"])
-@pytest.mark.full
+@pytest.mark.ci
 def test_other_brokers_are_shown_while_one_hangs(kafka_cluster: Brokers, leads: bool) -> None:
     """This also holds if the hanging broker is the controller, to which the others forward the quorum query."""
     before = snapshot_of(kafka_cluster.bootstrap_servers)
@@ -158,7 +158,7 @@ def test_other_brokers_are_shown_while_one_hangs(kafka_cluster: Brokers, leads: 
     assert BrokerStarted(hanging) in changes(hung, snapshot_of(kafka_cluster.bootstrap_servers))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_snapshot_falls_back_to_metadata_if_describe_cluster_is_unsupported(
     kafka_cluster: Brokers, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -83,7 +83,7 @@ def test_transactions_reported_by_a_former_coordinator_are_ignored() -> None:
     assert [has_all_transactions(partitions, report, hung) for report in (loading, loaded)] == [False, True]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_no_transaction_requests_are_sent_while_no_transaction_is_open(monkeypatch: pytest.MonkeyPatch) -> None:
     requests, ask = Counter[str](), Connection.ask
 

@@ -30,7 +30,7 @@ def test_former_topics_module_still_has_dead_letter_topic() -> None:
     assert topics.dead_letter_topic(topics.ARTICLE_TOPIC, "search") == "article-topic.search.dlt"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_aliases_do_not_hijack_another_projects_events_package(tmp_path) -> None:
     (tmp_path / "events").mkdir()
     (tmp_path / "events/__init__.py").write_text("")

@@ -39,7 +39,7 @@ print("purge" in get_commands(), Client().get("/livez", headers={"X-Correlation-
 """
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_former_apps_middleware_and_logger_names_work(tmp_path):
     (tmp_path / "shop").mkdir()
     (tmp_path / "shop/settings.py").write_text(SETTINGS)

@@ -162,7 +162,7 @@ JSON = st.recursive(
 )
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(st.dictionaries(st.sampled_from([*SAMPLE, "more"]), JSON), st.dictionaries(st.sampled_from([*DATA, "more"]), JSON))
 def test_arbitrary_fields_either_round_trip_or_raise_a_documented_error(fields: dict[str, Any], data: dict[str, Any]) -> None:
     changed = SAMPLE | {"data": DATA | data} | fields

@@ -19,7 +19,7 @@ def test_unknown_name_raises_import_error():
         from servicekit.outbox import publsh  # noqa: F401
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_describing_a_projection_needs_no_settings_and_no_kafka_client():
     """Importing the classes with which a service declares a read model must not load Celery, Kafka's client or Django models."""
     program = """import sys, servicekit.inbox, servicekit.outbox

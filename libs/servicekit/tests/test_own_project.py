@@ -59,7 +59,7 @@ def parcels(directory: Path) -> list[str]:
         return sorted(item for (item,) in connection.execute("SELECT item FROM orders_parcel"))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_worker_sends_and_handles_events_and_stops_when_asked(tmp_path: Path) -> None:
     manage = [sys.executable, "-m", "django"]
     options = {"cwd": tmp_path, "env": os.environ | {"DJANGO_SETTINGS_MODULE": "shop.settings"}}

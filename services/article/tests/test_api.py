@@ -104,7 +104,7 @@ def test_texts_of_the_maximum_length_are_stored_whole(client: Client) -> None:
     assert outbox_events()[0].data["content"] == "나" * 65_536
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("change", "field"),
     [
@@ -196,7 +196,7 @@ def test_edit_increases_the_version(client: Client) -> None:
     assert get(client, path)["version"] == 3
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("body", "fields"),
     [

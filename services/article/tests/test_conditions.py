@@ -61,7 +61,7 @@ def test_like_outdates_a_cached_response_but_not_an_edit() -> None:
     assert edit(path, "May", {"If-Match": etag}).status_code == 200
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_one_of_concurrent_edits_with_the_same_etag_wins() -> None:
     path, etag = write()
     statuses = []

@@ -51,7 +51,7 @@ def comment(writer_id: int, *, deleted: bool = False) -> dict[str, Any]:
     return {"writer_id": str(writer_id), "deleted": deleted}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("pages", "stays"),
     [

@@ -100,7 +100,7 @@ def test_the_api_the_table_and_the_events_allow_the_same_lengths() -> None:
             assert name not in POST_HEADINGS or Article._meta.get_field(name).max_length == schema[name]["maxLength"], name
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_text_is_written_edited_and_erased(database: Any) -> None:
     author = client_of(5)
     written = author.post("/v1/articles", {"board_id": "1", **TEXTS}, JSON).json()
@@ -113,7 +113,7 @@ def test_every_text_is_written_edited_and_erased(database: Any) -> None:
     assert texts_in(Article.objects.values().get()) == texts_in(last_event()) == {"title": services.EMPTY_TITLE}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_text_is_imported_and_compared_by_a_republish(database: Any) -> None:
     """A republish compares the database with Kafka's log by the digests of "facts", so each text must affect the digest."""
     articles_import([{"id": "9", "board_id": "1", "writer_id": "5", "created_at": "2026-01-02T03:04:05Z", **TEXTS}])

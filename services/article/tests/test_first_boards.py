@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def slugs_after_start(path: Path, url: str) -> list[str]:

@@ -136,7 +136,7 @@ def test_lists_follow_pins_and_moves(staff: Client) -> None:
     assert put(staff, new, "board", board_id="99").json()["errors"][0]["code"] == "does_not_exist"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_pin_limit_of_a_board_holds_under_concurrent_requests(staff: Client) -> None:
     def pin(article_id: str) -> None:
         with contextlib.suppress(FieldConflict):

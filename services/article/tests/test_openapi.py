@@ -22,7 +22,7 @@ __all__ = ["document", "test_every_operation_has_an_error_response_and_a_unique_
 POLL = {"question": "q", "options": ["a", "b"], "names_shown": True, "closes_at": "2999-01-01T00:00:00Z"}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_document_has_every_path_and_method(document: Any) -> None:
     assert statuses(document).keys() == served(urlpatterns)
 

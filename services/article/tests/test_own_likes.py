@@ -15,7 +15,7 @@ from servicekit.rest import service_key
 from servicekit.rest.identity import Caller
 from servicekit.upkeep.republishing.tables import Logged
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 AUTHOR = Caller(7, "author")
 
 

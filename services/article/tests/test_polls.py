@@ -20,7 +20,7 @@ from servicekit.outbox.publishing import now
 from servicekit.rest.identity import Caller
 from servicekit.upkeep.republishing.tables import Logged, LoggedPart
 
-pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.full]
+pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.ci]
 JSON = "application/json"
 AUTHOR, VOTER, OTHER, STAFF = 7, 424242424242, 8, 9
 POLL = {"question": "Who is coming?", "options": ["yes", "no"], "multiple": False, "names_shown": True, "closes_at": None}

@@ -13,7 +13,7 @@ from service_suite import client_of
 from servicekit.envelope import decode
 from servicekit.outbox.models import OutboxEvent
 
-pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.full]
+pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.ci]
 JSON = "application/json"
 
 

@@ -69,7 +69,7 @@ def versions(taken: list[Taken]) -> dict[str, list[int]]:
     return {key: [event.aggregateversion for event in without_repetition(events)] for key, events in by_key(taken).items()}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rolled_back_transaction_publishes_no_event(
     database: Database, broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -129,7 +129,7 @@ def test_two_transactions_that_commit_in_reverse_id_order_keep_the_order_per_key
     assert [event.data["title"] for event in by_key(taken)[str(x.id)]] == ["x", "A", "C"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @either_database
 def test_posts_are_accepted_while_the_broker_is_down_and_published_later(
     database: Database, broker: BrokerProcess, tmp_path: Path

@@ -43,7 +43,7 @@ from servicekit.upkeep.republishing.tables import Logged
 
 # ruff: noqa: F811 - the fixture
 WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def write(title: str = "제목") -> int:

@@ -227,7 +227,7 @@ def test_cursor_paging_is_stable_while_comments_are_added_and_deleted(client: Cl
     assert third["next_cursor"] is None
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_page_size_yields_the_same_comments(client: Client) -> None:
     a = create(client)
     for _ in range(3):
@@ -368,7 +368,7 @@ def test_deleted_comment_without_replies_disappears(client: Client) -> None:
     assert count_and_version(client) == (0, 2)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_place_route_returns_the_cursor_of_the_page_with_the_comment(client: Client) -> None:
     """This holds for any page size, and with a reply between the comments."""
     created = [create(client) for _ in range(5)]

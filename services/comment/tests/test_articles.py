@@ -84,7 +84,7 @@ def test_comments_of_a_hidden_article_are_readable_only_by_its_author_and_staff(
     assert write(post["id"]).status_code == 201
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("read_view", ["current", "behind", "down"])
 def test_comments_of_a_deleted_article_get_a_410_for_everybody(others: BoardServices, read_view: str) -> None:
     post = others.article(writer_id=AUTHOR)

@@ -70,7 +70,7 @@ def test_the_model_and_the_serializer_have_every_field() -> None:
     )
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_text_is_written_edited_withheld_and_erased(database: Any) -> None:
     author, staff = client_of(5), client_of(6, staff=True)
     written = author.post("/v1/comments", {"article_id": "1", **TEXTS}, JSON).json()
@@ -88,7 +88,7 @@ def test_every_text_is_written_edited_withheld_and_erased(database: Any) -> None
     assert texts_in(Comment.objects.values().get(id=written["id"])) == texts_in(last_event()) == {}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_text_is_imported_and_compared_by_a_republish(database: Any) -> None:
     comments_import([{"id": "9", "article_id": "1", "writer_id": "5", "created_at": "2026-01-02T03:04:05Z", **TEXTS}])
     restated = events.created(Comment.objects.get(), Thread.objects.get()).data

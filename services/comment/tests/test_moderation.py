@@ -112,7 +112,7 @@ def test_hiding_and_restoring_update_count_and_events_and_an_edit_does_not_unhid
 
 @on_sqlite
 @pytest.mark.parametrize("down", [set(), {"article"}])
-@pytest.mark.full
+@pytest.mark.ci
 def test_only_staff_can_comment_on_a_locked_article(others: BoardServices, down: set[str]) -> None:
     post = others.article()
     comment_id = write(article_id=post["id"]).json()["id"]
@@ -142,7 +142,7 @@ def test_only_the_person_and_staff_can_list_or_remove_all_their_comments(others:
 
 
 @pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
-@pytest.mark.full
+@pytest.mark.ci
 def test_persons_comments_are_removed_in_batches_and_the_replies_of_others_stay(
     by: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:

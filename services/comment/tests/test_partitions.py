@@ -29,7 +29,7 @@ from servicekit.upkeep.republishing.reading import records
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
 
-pytestmark = [pytest.mark.full, pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
+pytestmark = [pytest.mark.ci, pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 
 
 class Board:

@@ -21,7 +21,7 @@ from servicekit.outbox.relay import Relay
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 
 

@@ -22,7 +22,7 @@ from servicekit.upkeep.republishing.tables import configured_publisher
 
 # ruff: noqa: F811 - the fixture
 WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def write(article_id: int, content: str, parent_id: int | None = None) -> int:

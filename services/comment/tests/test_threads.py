@@ -41,7 +41,7 @@ class Node:
         self.children = [child for child in self.children if not (child.deleted and not child.children)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", soak_after(1, range(4)))
 def test_random_writes_give_the_same_thread_and_events_as_the_model(seed: int) -> None:
     choose, root, expected_events = random.Random(seed), Node(), []

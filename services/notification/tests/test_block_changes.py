@@ -41,7 +41,7 @@ def test_pending_changes_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     assert selectors.blocked_by(MEMBER) == {3}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_blocks_of_an_earlier_release_are_offered_to_web() -> None:
     (previous,) = MigrationLoader(None).get_migration("notification", "0006_block_changes").dependencies
     Block.objects.create(member_id=MEMBER, blocked_id=2)

@@ -68,7 +68,7 @@ def test_names_may_follow_each_other_without_a_space() -> None:
     assert mentioned("@민지@jun@철수/@jun_h") == ["민지", "jun", "철수", "jun_h"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_number_of_examined_mentions_is_limited() -> None:
     words = words_in(" ".join(f"@same @word{number}" for number in range(1000)) + "@" + "가" * 60_000)
     assert len(words) == len(set(words)) == WORDS_MAX

@@ -11,7 +11,7 @@ from notification import badges
 from notification.fan_out import FanOut
 from overlapping import has_to_wait
 
-pytestmark = [pytest.mark.full, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
+pytestmark = [pytest.mark.ci, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
 
 def test_related_events_are_serialized_and_notify_once_while_unrelated_ones_do_not_wait(board: Any) -> None:

@@ -10,7 +10,7 @@ from notification.models import Mention, Notification, PastName
 from servicekit.rest import service_key
 
 WRITER, JUN, PARK, NEWCOMER = 1, 2, 10, 11
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def notified() -> set[int]:

@@ -51,7 +51,7 @@ def test_board_zone_setting_decides_an_articles_day(feed, store, settings) -> No
     assert ranked(store, "day:2026-03-02") == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @hypothesis_settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
 def test_any_event_order_and_duplicates_store_identical_data(client, store, data: st.DataObject) -> None:

@@ -48,7 +48,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
     return found
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, feed: Feed, monkeypatch) -> None:
     posts = {number: "1" if number < 13 else "2" for number in range(1, 40)}
     for number, board_id in posts.items():
@@ -113,7 +113,7 @@ def test_public_lease_expires_when_both_valkey_and_the_article_service_are_down(
     assert lease.scope(EVERYBODY).sees_all
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_public_announcement_is_not_trusted_after_a_valkey_restart(settings: Any, tmp_path: Path) -> None:
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url
@@ -128,7 +128,7 @@ def test_public_announcement_is_not_trusted_after_a_valkey_restart(settings: Any
         assert says_public() is True
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_public_announcement_is_not_trusted_on_either_side_of_a_failover(
     settings: Any, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

@@ -17,7 +17,7 @@ from service_suite import ServiceProcess
 from servicekit.consuming.projecting import configured_projection
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 
 

@@ -47,7 +47,7 @@ def test_document_does_not_depend_on_the_order_between_topics_or_on_duplicates(d
 
 
 @given(histories(views=True), st.randoms(use_true_random=False))
-@pytest.mark.full
+@pytest.mark.ci
 def test_document_does_not_depend_on_the_order_within_a_topic(history: History, rng: random.Random) -> None:
     shuffled = history.events * 2
     rng.shuffle(shuffled)

@@ -13,7 +13,7 @@ from reading_suite import consuming, contents, ranked, wait_until_taken
 from servicekit.consuming.runner import make_consumer
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, bootstrap_servers: str, publish) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
     histories = [History(str(100 + number)) for number in range(15)]
@@ -45,7 +45,7 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
     assert "100" in ranked(store, "day:2026-03-01")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rebuild_without_a_broker_fails_and_keeps_the_live_projection(client, feed, monkeypatch, settings) -> None:
     from servicekit.consuming import rebuild
 

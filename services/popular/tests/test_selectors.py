@@ -72,7 +72,7 @@ def test_unlike_after_midnight_does_not_change_the_top_ten(feed) -> None:
     assert ranked() == [str(number) for number in range(1, 11)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_an_unlike_of_number_10_at_the_last_second_counts(feed) -> None:
     articles = {number: article(number, 20 - number) for number in range(1, 13)}
     articles[11].comment(seoul(1, "13:00:00"))

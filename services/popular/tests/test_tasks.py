@@ -64,7 +64,7 @@ def repaired() -> int:
     return int(found["repaired"])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("part", "changed"),
     [
@@ -157,7 +157,7 @@ def test_expired_articles_are_pruned_and_the_comparison_does_not_restore_them(
 
 
 @given(histories(views=True), st.integers(0, 9))
-@pytest.mark.full
+@pytest.mark.ci
 def test_expected_document_equals_the_one_built_from_all_events(history: History, days: int) -> None:
     """The comparison finds nothing to repair in a correct document, on the day of its last event or on any later day."""
     document = None

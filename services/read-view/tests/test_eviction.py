@@ -26,7 +26,7 @@ from servicekit.consuming import comparing
 from servicekit.consuming.runner import make_consumer
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 LATER = BEGIN + timedelta(days=30)
 
 

@@ -115,7 +115,7 @@ def test_article_is_returned_without_counts_while_the_comment_service_is_down(se
     assert (found["likes"]["count"], "comments" in found) == (1, False)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_timeout_opens_the_circuit_breaker(services, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(neighbours, "TIMEOUT_SECONDS", 0.6)
     monkeypatch.setattr(services._breaker, "open_seconds", 60.0)
@@ -161,7 +161,7 @@ def test_caller_waits_no_longer_than_the_overall_timeout(services, owners: FakeO
     gate.set()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_hanging_comment_service_delays_only_the_first_request(
     services, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch
 ) -> None:

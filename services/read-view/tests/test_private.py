@@ -19,7 +19,7 @@ from servicekit.consuming.store import ProjectionStore
 from servicekit.rest import service_key
 
 __all__ = ["reading"]
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture(autouse=True)

@@ -14,7 +14,7 @@ from fake_owners import FakeOwners
 from service_suite import ServiceProcess
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 CLOSED_PORT_URL = "http://127.0.0.1:1"
 

@@ -55,14 +55,14 @@ def test_document_does_not_depend_on_the_order_between_topics_or_on_duplicates(d
 
 
 @given(histories(), st.randoms(use_true_random=False))
-@pytest.mark.full
+@pytest.mark.ci
 def test_document_does_not_depend_on_the_order_within_a_topic(history: History, rng: random.Random) -> None:
     shuffled = history.events * 2
     rng.shuffle(shuffled)
     assert document(shuffled) == document(history.events)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @given(st.data())
 def test_service_responses_between_events_do_not_change_the_final_document(data: st.DataObject) -> None:
     """Each response is from some point of the article's history, and is merged at any moment before or after it."""
@@ -84,7 +84,7 @@ def test_service_responses_between_events_do_not_change_the_final_document(data:
 
 
 @given(histories())
-@pytest.mark.full
+@pytest.mark.ci
 def test_summary_has_the_latest_value_of_every_field(history: History) -> None:
     found = document(history.events)
     assert projection.is_deleted(found) == history.deleted

@@ -13,7 +13,7 @@ from reading_suite import consuming, contents, wait_until_taken
 from servicekit.consuming.runner import make_consumer
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, bootstrap_servers: str, publish) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
     histories = [History(str(100 + number), board_id=str(number % 3 + 1)) for number in range(15)]

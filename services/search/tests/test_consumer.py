@@ -28,7 +28,7 @@ from service_suite import bearer
 from servicekit.consuming.positions import Step
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 Publish = Callable[..., None]
 
 

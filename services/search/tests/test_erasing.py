@@ -17,7 +17,7 @@ from searching import Index, post, saying
 from service_suite import database_at
 from servicekit.upkeep import dumps
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def stored() -> bytes:

@@ -15,7 +15,7 @@ def test_an_entry_has_every_text() -> None:
     assert set(TEXTS) <= set(Entry._fields), "Entry in entries.py lacks a text"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_text_is_found_and_marked_until_it_is_deleted(index: Index) -> None:
     of_post = {name: f"post{number}" for number, name in enumerate(POST_TEXTS)}
     of_comment = {name: f"comment{number}" for number, name in enumerate(COMMENT_TEXTS)}

@@ -9,7 +9,7 @@ from overlapping import has_to_wait
 from searching import Index, post, saying
 from servicekit.envelope import Envelope
 
-pytestmark = [pytest.mark.full, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
+pytestmark = [pytest.mark.ci, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
 
 def test_only_the_same_article_or_millisecond_or_a_new_index_makes_a_worker_wait(index: Index) -> None:

@@ -6,7 +6,7 @@ import pytest
 from search import selectors
 from searching import NOW_MS, Index, marked, post, saying
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 POLL_TEXT = "Who shall be treasurer?\nAnn Lee\n김민지"
 
 

@@ -11,7 +11,7 @@ from searching import Index, post
 from service_suite import client_of
 
 __all__ = ["reading"]
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def test_move_to_a_private_board_applies_before_its_event_arrives(index: Index, reading: Reading) -> None:

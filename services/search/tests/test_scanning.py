@@ -12,7 +12,7 @@ from search.engines import Match
 from search.tables import LIVE
 from searching import Index, post
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def test_search_that_hits_the_scan_limit_is_marked_partial_and_can_be_continued(

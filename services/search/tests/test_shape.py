@@ -14,7 +14,7 @@ from search.tables import LIVE, OLDEST_SHAPE, SHAPE
 from searching import PARTITIONS, Index
 from servicekit.consuming.positions import NewerShape, Step
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def set_shape(monkeypatch: pytest.MonkeyPatch, shape: int) -> None:

@@ -87,7 +87,7 @@ def assert_optimal(brokers: list[Broker], before: list[Partition], after: list[P
     assert (sum(load**2 for load in counts(after, brokers)), copies(before, after)) == best
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_assignment_is_more_even_or_needs_fewer_copies(seed: int) -> None:
     random = Random(seed)
@@ -202,7 +202,7 @@ def test_plan_is_empty_without_partitions_or_usable_brokers() -> None:
     assert plan(brokers_in("--"), []) == plan([Broker(1, fenced=True)], striped("t", 2, 1, 1)) == {}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_ten_thousand_partitions_are_balanced_with_the_fewest_copies() -> None:
     brokers = brokers_in("abc" * 4)
     before = [partition for topic in range(100) for partition in striped(str(topic), 100, 3, 9, topic)]

@@ -30,7 +30,7 @@ def test_one_reachable_bootstrap_address_is_enough(bootstrap: str) -> None:
         assert cluster.any() is cluster.any() is cluster.node(1)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_hanging_bootstrap_server_is_skipped(bootstrap: str) -> None:
     # Like a stopped process, a socket that only listens accepts connections and never responds.
     hanging = socket.create_server(("127.0.0.1", 0))
@@ -54,7 +54,7 @@ def test_error_lists_every_unreachable_bootstrap_address() -> None:
     assert "is --bootstrap-server correct?" in str(raised.value)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_an_unreachable_advertised_address_is_explained(run: Run) -> None:
     listening = free_address()
     advertised = free_address()

@@ -119,7 +119,7 @@ def test_deleted_topic_raises_after_the_retry_period(
         poll_often(fetcher)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_unavailable_leaders_are_retried_until_the_deadline(
     cluster: Cluster, topic: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

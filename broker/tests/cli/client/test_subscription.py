@@ -156,7 +156,7 @@ def test_second_member_resumes_where_the_first_stopped(
     assert offsets(cluster, group) == [5, 8]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("commit_interval_ms", [None, 600_000])
 def test_with_the_consumer_protocol_a_kept_partition_continues_and_a_moved_one_resumes_from_its_commit(
     run: Run, make_topic: MakeTopic, share: Share, commit_interval_ms: int | None

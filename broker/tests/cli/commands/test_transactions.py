@@ -101,7 +101,7 @@ def test_force_terminate_refuses_an_unknown_id(run: Run) -> None:
     assert "misspelt" not in run("transactions", "list").out
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_hanging_transaction_is_found_and_aborted(run: Run) -> None:
     """A transaction can hang only on a broker that does not verify its partitions with the coordinator."""
     settings = {"transaction.partition.verification.enable": "false", "transaction.state.log.num.partitions": "1"}

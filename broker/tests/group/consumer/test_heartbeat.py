@@ -272,7 +272,7 @@ def test_static_member_that_does_not_return_is_removed_after_its_session(scene: 
     assert (scene.group.members, scene.group.static_members) == ({}, {})
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_large_assignment_goes_on_in_the_background_while_members_change(scene: Scene) -> None:
     scene.topic("t", T, 100_000)
     assert partitions(scene.join("a", instance_id="i")) == set()
@@ -284,7 +284,7 @@ def test_a_large_assignment_goes_on_in_the_background_while_members_change(scene
     assert scene.group.assignment_epoch == scene.group.epoch == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", range(10))
 def test_no_partition_has_two_owners_despite_lost_responses_and_failovers(scene: Scene, seed: int) -> None:
     chance = random.Random(seed)

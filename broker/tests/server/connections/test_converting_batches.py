@@ -33,7 +33,7 @@ def stored(node: Node, topic: str = "t") -> list[bytes]:
     return [bytes(stored_batch) for _, stored_batch in iter_batches(data)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("target", range(len(TYPES)), ids=TYPES)
 def test_recompression_changes_only_the_codec(node: Node, target: int) -> None:
     node.topic("t", compression_type=TYPES[target])
@@ -53,7 +53,7 @@ def test_recompression_changes_only_the_codec(node: Node, target: int) -> None:
         assert codec != target or kept[HEADER_SIZE:] == sent[HEADER_SIZE:]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("codec", "fast", "small"), [("gzip", "1", "9"), ("lz4", "1", "12"), ("zstd", "-5", "22")])
 def test_a_higher_level_gives_a_smaller_batch(node: Node, codec: str, fast: str, small: str) -> None:
     for level in (fast, small):

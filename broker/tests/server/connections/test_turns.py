@@ -41,7 +41,7 @@ def test_a_large_read_is_the_connections_last_in_that_turn(node: Node) -> None:
     assert (len(client.correlation_ids), client.transport.reading) == (4, True)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_many_partitions_are_written_and_read_in_turns(node: Node) -> None:
     node.topic("t", MANY)
     node.pass_time(10)
@@ -58,7 +58,7 @@ def test_many_partitions_are_written_and_read_in_turns(node: Node) -> None:
     assert sum(1 for partition in asked.answers[0].responses[0].partitions if partition.records) == MANY
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_many_topics_are_created_in_parts_and_answered_together(node: Node) -> None:
     names = [f"t{number}" for number in range(MANY)]
     client = Client(node)

@@ -47,7 +47,7 @@ def test_every_version_joins_and_describes_a_group(ready: Node, version: int) ->
     assert codes(others) == ["GROUP_ID_NOT_FOUND", "INVALID_GROUP_ID", "NONE"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("fields", "code", "words"),
     [

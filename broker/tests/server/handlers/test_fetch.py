@@ -59,7 +59,7 @@ def test_available_records_are_returned_at_once(node: Node) -> None:
     assert (values(found["t", 1]), found["t", 1].high_watermark) == ([], 0)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("version", range(4, 19))
 def test_every_version_returns_records(node: Node, version: int) -> None:
     node.topic("t")

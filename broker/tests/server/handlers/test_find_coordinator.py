@@ -29,7 +29,7 @@ def test_first_request_creates_the_offsets_topic(node: Node) -> None:
     assert node.services.replicas.topic_configs[TOPIC].cleanup_policy == "compact"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("version", range(7))
 def test_every_version_returns_the_coordinator(ready: Node, version: int) -> None:
     if version >= 4:

@@ -11,7 +11,7 @@ from .test_find_coordinator import ready
 __all__ = ["ready"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("version", range(10))
 def test_every_version_joins_a_group(ready: Node, version: int) -> None:
     first = ready.ask(join_request(version=version), version)

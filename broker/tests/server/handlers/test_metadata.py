@@ -27,7 +27,7 @@ def everything(**options: Any) -> MetadataRequest:
     return MetadataRequest(**{"topics": None, "allow_auto_topic_creation": False, **options})
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("version", range(1, 14))
 def test_null_means_all_and_empty_means_none(node: Node, version: int) -> None:
     node.topic("t", 2)

@@ -29,7 +29,7 @@ def filled(node: Node) -> Node:
     return node
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("version", [2, 3, 4])
 @pytest.mark.parametrize(
     ("epoch", "expected"), [(0, (0, 2)), (1, (0, 2)), (2, (0, 2)), (3, (3, 5)), (4, (-1, -1)), (-1, (-1, -1))]

@@ -128,7 +128,7 @@ def test_only_the_last_entry_of_a_repeated_partition_counts(coordinator: Coordin
     assert (codes(partitions(holder.ask(request, 2))), coordinator.written[-1].start_offset) == (["NONE"], 1)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_batch_of_any_size_can_be_acknowledged_record_by_record(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     """With the real share coordinator, which refuses a write of too many ranges."""
     monkeypatch.setattr(transfer, "COPIED_BYTES_MAX", transfer.PIECE_BYTES)

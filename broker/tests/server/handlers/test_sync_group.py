@@ -11,7 +11,7 @@ from .test_find_coordinator import ready
 __all__ = ["ready"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("version", range(6))
 def test_every_version_returns_the_assignment(ready: Node, version: int) -> None:
     response = sync(ready, join(ready), version=version, assignment=b"\0\1 mine")

@@ -178,7 +178,7 @@ def test_marker_of_the_previous_transaction_does_not_reject_the_batch(
     assert errors(client, ADDING) == ["NONE", "NONE"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("reported", "version", "expected"),
     [

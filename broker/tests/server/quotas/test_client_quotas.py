@@ -125,7 +125,7 @@ def test_throttled_producer_is_answered_at_once_and_then_muted(node: Node) -> No
     assert node.services.throttled_ms[PRODUCER_BYTE_RATE] == size - 10_000 + alice.answer(request, 12).throttle_time_ms
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("acks", [0, 1])
 def test_a_producer_that_ignores_its_throttle_time_gets_its_rate(node: Node, acks: int) -> None:
     alter(node, {"user": None}, 10_000)

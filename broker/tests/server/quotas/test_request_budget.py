@@ -64,7 +64,7 @@ def test_cancelled_request_leaves_the_queue() -> None:
     assert (gone.granted, last.granted, budget.used_bytes) == (0, 1, 20)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", range(50))
 def test_random_interleavings_finish_within_the_bound(seed: int) -> None:
     """Requests hold memory that others wait for, and some are cancelled before they are complete."""

@@ -19,7 +19,7 @@ from tinykraft_celery.options import Options
 from waiting import wait_until
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_purge_creates_no_queue_and_completes_the_task_of_an_earlier_release(tmp_path):
     with BrokerThread() as broker:
         layout, url = Layout(tmp_path, external_broker=broker.bootstrap_servers), queues.url(broker.bootstrap_servers)

@@ -16,7 +16,7 @@ from board_cli.upkeep.purging import valkey as step
 from peers.valkey import ValkeyServer, replicate, sentinel, valkey
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 TEXT = "010-5555-0123"
 Start = Callable[..., ValkeyServer]
 

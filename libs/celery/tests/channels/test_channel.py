@@ -25,7 +25,7 @@ from tinykraft_celery.kafka.reader import FETCH_BYTES
 from tinykraft_celery.tasks import records
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 @pytest.mark.quick

@@ -12,7 +12,7 @@ from tinykraft_celery import admin
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import Refused
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture

@@ -40,7 +40,7 @@ def test_outdated_claim_is_ignored():
     assert (election.owner, election.until) == (b"b", 7 + LEASE_S)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_delayed_tasks_reach_one_of_several_consumers_once_and_not_early(project):
     consumers = [project.consume(prefetch=300) for _ in range(3)]
     project.send("work", "next year", eta=datetime.now(UTC) + timedelta(days=365))
@@ -69,14 +69,14 @@ def come_due_behind_a_backlog(project, **options):
     return consumer.finish(30)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("priority", [0, 9])
 def test_a_task_that_is_due_goes_ahead_of_the_backlog(project, priority):
     # The consumer may have prefetched one, and a broker may answer a short fetch with nothing.
     assert come_due_behind_a_backlog(project, priority=priority).index("due") < 4
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_task_that_is_due_goes_to_the_end_when_its_topic_cannot_be_created(make_project, bootstrap, caplog):
     older = make_project(bootstrap, priorities=False)
     older.queue.create()
@@ -94,7 +94,7 @@ def test_offloaded_task_is_due_when_the_lease_of_its_worker_expires():
     assert records.due_time(rows, offloaded) == 10
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_only_offloaded_tasks_without_a_valid_lease_are_sent(project):
     project.send("work", "offloaded", countdown=3600)
     project.wait_for_counts(delayed=1)
@@ -113,7 +113,7 @@ def test_only_offloaded_tasks_without_a_valid_lease_are_sent(project):
     project.wait_for_counts(held=1)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_claim_of_a_dead_worker_expires(project, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.tasks.scheduler.LEASE_S", 2)
     project.send("work", "late", countdown=3600)
@@ -126,7 +126,7 @@ def test_claim_of_a_dead_worker_expires(project, monkeypatch):
     assert time.monotonic() - claimed_at >= 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_task_that_becomes_due_during_a_count_is_counted(project, monkeypatch):
     project.send("work", "later", countdown=3600)
     project.wait_for_counts(delayed=1)

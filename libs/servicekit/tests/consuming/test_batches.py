@@ -124,7 +124,7 @@ def outcome(server, polls):
 ACTIONS = [*["comment", "update", "end"] * 4, "delete", "delete", "like", "view", "hide", "lock", "garbage"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @settings(max_examples=25, deadline=None)
 @given(
     actions=st.lists(st.tuples(st.sampled_from(["3", "4", "6"]), st.sampled_from(ACTIONS)), min_size=10, max_size=20),
@@ -249,7 +249,7 @@ def full_polls(monkeypatch):
     monkeypatch.setattr(runner, "read", lambda consumer, seconds: consumer.consume(runner.BATCH, 0.1))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_valkey_that_fills_up_during_a_batch_loses_nothing(kafka, topic, name, own_valkey, diary_in, running, full_polls) -> None:
     events, calls, diary = posts(3), [], diary_in(own_valkey)
     kafka.send(topic, *events)
@@ -268,7 +268,7 @@ def test_valkey_that_fills_up_during_a_batch_loses_nothing(kafka, topic, name, o
     assert diary.has_all(events)
 
 
-@pytest.mark.parametrize("is_expelled", [pytest.param(False, marks=pytest.mark.full), pytest.param(True, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("is_expelled", [pytest.param(False, marks=pytest.mark.ci), pytest.param(True, marks=pytest.mark.soak)])
 def test_rebalance_during_a_batch_repeats_nothing(kafka, topic, name, valkey_server, diary, running, full_polls, is_expelled):
     """A second member joins while the first hangs in a batch. If the first is expelled, both run the same records."""
     events, more = posts(3), posts(2)

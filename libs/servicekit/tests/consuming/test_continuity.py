@@ -24,7 +24,7 @@ from tinykraft.testing import BrokerThread
 from waiting import wait_until
 
 pytestmark = [
-    pytest.mark.full,
+    pytest.mark.ci,
     pytest.mark.usefixtures("database"),
     pytest.mark.parametrize("database", ["sqlite"], indirect=True),
 ]
@@ -72,7 +72,7 @@ def shop(kafka, name) -> Shop:
     return found
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_topic_recreated_under_a_running_worker_is_read_from_its_beginning(shop: Shop, running, caplog) -> None:
     with running(shop.consumer()):
         shop.wait_for(*range(5))
@@ -83,7 +83,7 @@ def test_topic_recreated_under_a_running_worker_is_read_from_its_beginning(shop:
     assert f"{shop.topic}-0 is read from its beginning" in caplog.text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_topic_on_another_cluster_is_read_from_its_beginning(shop: Shop, kafka_at, running) -> None:
     with running(shop.consumer()):
         shop.wait_for(*range(5))
@@ -95,7 +95,7 @@ def test_topic_on_another_cluster_is_read_from_its_beginning(shop: Shop, kafka_a
             shop.wait_for(*range(13))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("left", [2, 0])
 def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplog, left: int) -> None:
     """Records that were deleted before the consumer's first start do not count as lost."""
@@ -112,7 +112,7 @@ def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplo
     assert caplog.text.count("are lost") == caplog.text.count(f"4 records of {shop.topic}-0 are lost: offsets 5 to 8") == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("position", "first"), [(3, 3), (1000, 0)])
 def test_position_stored_by_an_earlier_release_is_kept_if_the_log_contains_it(
     shop: Shop, running, position: int, first: int

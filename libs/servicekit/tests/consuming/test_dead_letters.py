@@ -30,7 +30,7 @@ def read(bootstrap_servers: str, topic: str, count: int) -> list[Message]:
         consumer.close()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("key", "value"), [(b"100", b"\xff no event"), (b"100", None), (None, b"{}")])
 def test_dead_letter_is_the_original_record_with_headers_that_give_the_reason(kafka, name, key, value) -> None:
     kafka.create(name, f"{name}.{GROUP}.dlt")
@@ -51,7 +51,7 @@ def test_dead_letter_is_the_original_record_with_headers_that_give_the_reason(ka
     }
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_unacknowledged_dead_letter_raises_and_the_sender_works_again_later(kafka, name, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first send fails because the dead letter topic does not exist yet."""
     monkeypatch.setattr(dead_letters, "ACKNOWLEDGE_SECONDS", 3.0)
@@ -67,7 +67,7 @@ def test_unacknowledged_dead_letter_raises_and_the_sender_works_again_later(kafk
     assert [dict(letter.headers() or [])["dlt.reason"] for letter in found] == [b"another reason"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("size", [999_900, 1_040_000])
 def test_oversized_dead_letter_is_sent_without_its_value(kafka, name, size: int) -> None:
     """One record is too large by itself, and the other only with the added headers. Either would block its partition."""
@@ -90,7 +90,7 @@ def test_dead_letter_with_an_oversized_key_is_sent_without_the_key(kafka, name) 
     assert (letter.key(), letter.value(), dict(letter.headers() or [])["dlt.offset"]) == (None, None, b"0")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("failing", ["produce", "flush"])
 def test_a_producer_with_a_fatal_error_is_replaced(kafka, name, failing: str) -> None:
     kafka.create(f"{name}.{GROUP}.dlt")

@@ -18,7 +18,7 @@ from servicekit.consuming.runner import GroupConsumer
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 CLASSIC, CONSUMER = ConsumerGroupType.CLASSIC, ConsumerGroupType.CONSUMER
 
 

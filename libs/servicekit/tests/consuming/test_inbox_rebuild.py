@@ -19,7 +19,7 @@ from waiting import wait_until
 
 from .test_inbox_letters import joined
 
-pytestmark = [pytest.mark.full, pytest.mark.usefixtures("database")]
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("database")]
 
 
 @pytest.fixture(autouse=True)

@@ -10,7 +10,7 @@ from servicekit.consuming.log_ends import is_read
 from servicekit.consuming.runner import GroupConsumer
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_log_counts_as_read_once_the_consumer_has_reached_its_end(kafka, topic, name, diary, store, running, monkeypatch) -> None:
     assert is_read(kafka.bootstrap_servers, [topic], store)
     kafka.send(topic, *posts(3))

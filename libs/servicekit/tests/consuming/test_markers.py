@@ -17,7 +17,7 @@ from transacting import Transacting
 from waiting import wait_until
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_consumer_rebuild_and_reader_all_reach_the_end_behind_transaction_markers(
     kafka, topic, name, diary, store, running
 ) -> None:

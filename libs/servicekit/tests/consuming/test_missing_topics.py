@@ -17,7 +17,7 @@ from servicekit.envelope import Envelope
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 subjects = itertools.count(1)
 
 

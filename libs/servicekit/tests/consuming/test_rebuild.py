@@ -37,7 +37,7 @@ def contents(client, name: str, generation: str) -> dict[str, str]:  # type: ign
     return {key.removeprefix(prefix): client.get(key) for key in keys}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_rebuilt_projection_equals_the_live_one(kafka, topic, name, diary, store, running, valkey_server) -> None:
     """The rebuild skips the unreadable record, as the live consumer did."""
     events = posts(30)
@@ -57,7 +57,7 @@ def test_the_rebuilt_projection_equals_the_live_one(kafka, topic, name, diary, s
     assert "rebuild" not in _groups(kafka)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rebuild_under_load_neither_loses_nor_repeats_an_event(kafka, topic, name, diary, store, running) -> None:
     events = posts(60)
     subjects = {event.subject for event in events}
@@ -94,7 +94,7 @@ def test_generations_left_by_a_killed_rebuild_are_removed(kafka, name, valkey_se
     thread.join(30)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_rebuild_can_be_stopped_and_leaves_the_lock_free(kafka, topic, diary, store) -> None:
     kafka.send(topic, *posts(1))
     stop = threading.Event()
@@ -125,7 +125,7 @@ def test_rebuild_that_runs_out_of_memory_deletes_its_partial_generation(
         assert set(client.scan_iter(f"{name}:*", count=1000)) == {f"{name}:live", f"{name}:2.1:document:article:7"}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rebuild_that_has_lost_its_lock_does_not_delete_the_next_rebuilds_data(
     kafka, topic, name, diary, store, valkey_server
 ) -> None:
@@ -148,7 +148,7 @@ def test_an_empty_log_gives_an_empty_projection(kafka, topic, diary, store) -> N
     assert store.read("article", []).has_seen_end([(topic, number) for number in range(3)])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rebuild_leaves_out_and_reports_the_records_that_were_dead_letters(kafka, topic, name, diary, store, running) -> None:
     """A record of another key, and an event whose effect fails: both projections are the same, and the rebuild names them."""
     history = History("100")
@@ -220,7 +220,7 @@ def test_rebuild_rejects_a_log_whose_first_records_were_deleted(kafka, topic, di
     assert diary.events("7") == ["old"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_truncated_log_is_accepted_once_every_source_has_republished(kafka, topic, diary, store, monkeypatch) -> None:
     monkeypatch.setitem(SOURCES, topic, ("one", "other"))  # Two services publish to this topic.
     events = posts(3)
@@ -241,7 +241,7 @@ def test_truncated_log_is_accepted_once_every_source_has_republished(kafka, topi
     assert diary.has_all(events)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_incomplete_mark_blocks_a_rebuild_until_a_later_republish_has_ended(kafka, topic, diary, store) -> None:
     mark(kafka, topic, marks.BEGAN)
     mark(kafka, topic, marks.INCOMPLETE, minute=1)
@@ -256,7 +256,7 @@ def test_incomplete_mark_blocks_a_rebuild_until_a_later_republish_has_ended(kafk
     assert store.live_generation().number == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rebuild_rejects_a_log_that_contradicts_the_live_projections_positions_or_topic_id(kafka, topic, diary, store) -> None:
     """This check is needed because a lost log gets no mark while the publishing service's worker is down."""
     store.begin([(topic, 0)])
@@ -275,7 +275,7 @@ def test_rebuild_rejects_a_log_that_contradicts_the_live_projections_positions_o
     assert store.live_generation().number == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_second_concurrent_rebuild_is_rejected(kafka, topic, diary, store) -> None:
     kafka.send(topic, *posts(2))
     refused = []
@@ -317,7 +317,7 @@ def test_a_clean_up_that_has_lost_its_lock_keeps_the_next_rebuilds_generation(na
     assert building.documents("article", ["7"]) == [{"events": ["new"]}]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("messages", "cause"),
     [([], "nothing came for"), ([Message(error=KafkaError(KafkaError.OFFSET_OUT_OF_RANGE))], "OFFSET_OUT_OF_RANGE")],

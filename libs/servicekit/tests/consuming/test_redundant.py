@@ -20,7 +20,7 @@ from servicekit.envelope import encode
 from waiting import wait_until
 
 
-@pytest.mark.full
+@pytest.mark.ci
 # `cut` is the offset below which the log is deleted, and `expected` has the offsets of the records that are applied.
 @pytest.mark.parametrize(("skips", "cut", "expected"), [(True, 0, [0, 3]), (True, 1, [1, 2, 3, 4]), (False, 0, [0, 1, 2, 3, 4])])
 def test_redundant_records_are_skipped_only_if_enabled_and_the_log_is_not_truncated(

@@ -39,7 +39,7 @@ def place_of(kafka, name: str) -> int:
     return next(number for (_, number), end in kafka.ends(name).items() if end)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_replay_applies_the_record_once_the_failure_is_fixed(kafka, name, topic, diary, consumer, running) -> None:
     history = History("100")
     first, second = history.create(), history.like()

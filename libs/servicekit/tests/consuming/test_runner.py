@@ -24,7 +24,7 @@ from servicekit.envelope import Envelope, encode, parse_object
 from waiting import wait_until
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_consumer_starts_at_the_earliest_record_and_commits_after_applying(kafka, topic, name, diary, consumer, running) -> None:
     events = posts(3)
     kafka.send(topic, *events)
@@ -79,7 +79,7 @@ def test_committed_offset_is_reset_at_once_for_an_empty_projection(kafka, topic,
         gate.set()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_committed_offset_is_never_ahead_of_the_projection(kafka, topic, name, diary, consumer, running) -> None:
     """The offsets are checked continuously while records flow and a second consumer joins and leaves."""
     events = posts(40)
@@ -106,7 +106,7 @@ def test_committed_offset_is_never_ahead_of_the_projection(kafka, topic, name, d
     assert kafka.committed(name) == kafka.ends(topic)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rebalance_neither_repeats_nor_skips_events(kafka, topic, name, diary, consumer, running) -> None:
     events = posts(60)
     half = len(events) // 2
@@ -125,7 +125,7 @@ def test_rebalance_neither_repeats_nor_skips_events(kafka, topic, name, diary, c
     assert kafka.committed(name) == kafka.ends(topic)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_revoked_partitions_are_committed_before_the_next_owner_gets_them(
     kafka, topic, name, diary, consumer, running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -169,7 +169,7 @@ def test_revoked_partitions_are_committed_before_the_next_owner_gets_them(
         other.close()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_stopped_consumer_commits_its_progress_and_leaves_the_group(kafka, topic, name, diary, consumer) -> None:
     events = posts(30)
     kafka.send(topic, *events)
@@ -207,7 +207,7 @@ def bad_bodies() -> Iterator[tuple[str, bytes | None]]:
     )
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("what", "value"), list(bad_bodies()))
 def test_invalid_record_becomes_a_dead_letter_and_consuming_continues(
     kafka, topic, name, diary, consumer, running, what, value
@@ -223,7 +223,7 @@ def test_invalid_record_becomes_a_dead_letter_and_consuming_continues(
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consumer, running) -> None:
     good = History("100").create()
     unknown = {**json.loads(encode(good)), "type": "article.pinned", "data": {"anything": 1}}
@@ -237,7 +237,7 @@ def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consu
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, name, diary, consumer, running) -> None:
     """Its data is not validated, and any number of such records may come in a row."""
     diary.types = {"article.created"}
@@ -253,7 +253,7 @@ def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, nam
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_newer_data_version_stops_the_consumer_until_a_newer_release_takes_over(
     kafka, topic, name, diary, consumer, running, monkeypatch
 ) -> None:
@@ -279,7 +279,7 @@ def _parse_as_a_newer_release(value: bytes) -> dict[str, object]:
     return parse_object(value.replace(b'"dataversion": 2', b'"dataversion": 1'))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_event_that_always_fails_becomes_a_dead_letter_after_its_retries(kafka, topic, name, diary, consumer, running) -> None:
     """An event that fails only at its first attempt is applied."""
     history = History("100")
@@ -300,7 +300,7 @@ def test_event_that_always_fails_becomes_a_dead_letter_after_its_retries(kafka, 
     assert kafka.committed(name) == kafka.ends(topic)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_dead_letter_is_acknowledged_before_the_offset_is_committed(
     kafka, name, store, diary, running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -325,7 +325,7 @@ def test_dead_letter_is_acknowledged_before_the_offset_is_committed(
     assert sum(kafka.ends(f"{name}.{name}.dlt").values()) == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_too_many_consecutive_dead_letters_stop_the_consumer_until_a_restart(
     kafka, topic, name, diary, consumer, running
 ) -> None:
@@ -346,7 +346,7 @@ def test_too_many_consecutive_dead_letters_stop_the_consumer_until_a_restart(
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == DEAD_IN_A_ROW_MAX + 3
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_good_event_resets_the_count_of_consecutive_dead_letters(kafka, topic, name, diary, consumer, running) -> None:
     history = History("100")
     history.create()

@@ -25,7 +25,7 @@ from servicekit.envelope import Envelope, encode
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def test_consumer_pauses_and_stays_in_its_group_while_valkey_is_down(

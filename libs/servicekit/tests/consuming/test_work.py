@@ -21,7 +21,7 @@ def send_one_by_one(kafka, topic, has_arrived) -> None:
         wait_until(lambda event=event: has_arrived(event), "the event's effect")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_events_within_the_interval_are_committed_at_the_revocation(kafka, topic, name, diary, running, settings) -> None:
     settings.KAFKA_COMMIT_INTERVAL_MS = FOREVER_MS
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
@@ -76,7 +76,7 @@ def test_statements_of_the_inbox_for_an_event(database) -> None:
     assert [statement.split()[0] for statement in sent] == ["BEGIN", "UPDATE", "INSERT", "SELECT", "COMMIT"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("starts_over", [True, False])
 def test_only_a_store_that_starts_over_applies_records_without_asking_for_the_topics_id(

@@ -61,7 +61,7 @@ def test_writer_waits_for_the_lock_and_then_holds_it(queue: Path) -> None:
     assert not is_taken(queue)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_wait_times_out_and_later_writers_fail_at_once(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sqlite_lock, "WAIT_SECONDS", 0.2)
 

@@ -107,7 +107,7 @@ async def is_cancelled(event):
     raise asyncio.CancelledError
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("faulty_handler", "message"),
     [
@@ -244,7 +244,7 @@ async def forgets_to_await(event):
     return add_async(event)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "handler",
     [

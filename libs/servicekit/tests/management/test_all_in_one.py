@@ -13,7 +13,7 @@ from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
 pytestmark = [
-    pytest.mark.full,
+    pytest.mark.ci,
     pytest.mark.parametrize("database", ["sqlite"], indirect=True),
     pytest.mark.usefixtures("database"),
 ]

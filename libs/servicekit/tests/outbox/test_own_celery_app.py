@@ -172,7 +172,7 @@ def test_a_pickle_is_not_loaded_for_a_task_that_takes_json(shop: Any) -> None:
     assert "ContentDisallowed" in outbox() and received(shop, "mails") == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_broker_that_hangs_delays_no_event_and_is_reported(shop: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(task_sender, "STALLED_SECONDS", 0.0)
     monkeypatch.setattr(relay_rows, "BATCH_ROWS", 2)

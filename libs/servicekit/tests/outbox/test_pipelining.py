@@ -27,7 +27,7 @@ from tinykraft_wire.client.failover import with_failover
 from waiting import wait_until
 
 pytestmark = [
-    pytest.mark.full,
+    pytest.mark.ci,
     pytest.mark.usefixtures("database"),
     pytest.mark.parametrize("database", ["sqlite"], indirect=True),
 ]

@@ -156,7 +156,7 @@ def drain_until(relay: Relay, left: list[str]) -> None:
     wait_until(lambda: relay._run_once(threading.Event()) == 0 and unsent() == left, f"only {left} to be unsent")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @on_sqlite
 def test_only_the_oversized_events_of_a_rejected_batch_wait_on_a_real_broker(admin: AdminClient, settings: Any) -> None:
     admin.create_topics([NewTopic("orders", 1, config={"max.message.bytes": "2000"})])["orders"].result(30)
@@ -171,7 +171,7 @@ def test_only_the_oversized_events_of_a_rejected_batch_wait_on_a_real_broker(adm
     assert [(group.error, group.count) for group in refusals.summary()] == [("MSG_SIZE_TOO_LARGE", 2)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @on_sqlite
 def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
     admin: AdminClient, settings: Any, monkeypatch: pytest.MonkeyPatch
@@ -199,7 +199,7 @@ def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
     assert relay.problem() is None
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("topic", "key", "value"),
     [
@@ -240,7 +240,7 @@ def test_a_value_of_another_type_is_not_sent(value: object) -> None:
 
 
 @pytest.mark.parametrize("code", [KafkaError._MSG_TIMED_OUT, KafkaError.UNKNOWN])
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_topic_that_keeps_failing_is_refused_unless_the_whole_cluster_is_down(
     code: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -15,7 +15,7 @@ from servicekit.outbox.relay import Relay
 from tinykraft.testing import BrokerProcess
 
 pytestmark = [
-    pytest.mark.full,
+    pytest.mark.ci,
     pytest.mark.usefixtures("database"),
     pytest.mark.parametrize("database", ["sqlite"], indirect=True),
 ]

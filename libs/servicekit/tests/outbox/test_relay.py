@@ -191,7 +191,7 @@ def test_without_an_acknowledgement_in_time_nothing_is_marked(
     assert unsent() == ["a1"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_producer_is_purged_and_replaced_after_an_error(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -206,7 +206,7 @@ def test_producer_is_purged_and_replaced_after_an_error(
     assert broker.values("a") == ["a1"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_relay_reports_a_problem_while_it_cannot_send(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
     assert relay.problem() is None
@@ -220,7 +220,7 @@ def test_relay_reports_a_problem_while_it_cannot_send(relay: Relay, broker: Fake
     assert unsent() == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "error", [KafkaException(KafkaError(KafkaError._ALL_BROKERS_DOWN)), BufferError("the queue is full")], ids=["kafka", "queue"]
 )
@@ -241,7 +241,7 @@ def test_produce_error_is_retried(relay: Relay, broker: FakeBroker, monkeypatch:
     assert broker.values("a") == ["a1"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_relay_survives_a_database_outage(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -261,7 +261,7 @@ def test_relay_survives_a_database_outage(
     assert "no route to host" in caplog.text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_only_one_of_two_relays_sends(broker: FakeBroker) -> None:
     first, second = Relay(broker.make_producer), Relay(broker.make_producer)
     with running(first):
@@ -275,7 +275,7 @@ def test_only_one_of_two_relays_sends(broker: FakeBroker) -> None:
     assert broker.values("a") == [f"a{number}" for number in range(1, 8)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_stopped_relay_releases_the_lease_for_the_next_one(broker: FakeBroker) -> None:
     with running(Relay(broker.make_producer)):
         write("a", "a1")
@@ -288,7 +288,7 @@ def test_stopped_relay_releases_the_lease_for_the_next_one(broker: FakeBroker) -
     assert broker.values("a") == ["a1", "a2"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_relay_stops_promptly_while_the_broker_does_not_respond(relay: Relay, broker: FakeBroker) -> None:
     broker.silent = True
     write("a", "a1")
@@ -411,7 +411,7 @@ def test_transactions_that_commit_in_reverse_id_order_are_both_sent(relay: Relay
     assert [sent.value for sent in broker.log] == [b"b1", b"a1", b"a2"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_order_per_key_holds_with_concurrent_writers_and_intermittent_failures(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:

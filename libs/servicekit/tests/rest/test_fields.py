@@ -31,7 +31,7 @@ def test_id_round_trips(found: int) -> None:
 
 
 @given(st.one_of(st.text(), st.integers(), st.floats(), st.booleans(), st.none(), st.lists(st.integers()), st.binary()))
-@pytest.mark.full
+@pytest.mark.ci
 def test_any_value_is_parsed_as_a_valid_id_or_rejected(value: Any) -> None:
     found = parse_id(value)
     assert found is None or (1 <= found <= ID_MAX and str(value) == str(found))
@@ -71,7 +71,7 @@ def test_ids_field_takes_1_to_100_comma_separated_ids() -> None:
 
 
 @given(st.from_regex(described(TextField()), alphabet=st.characters(codec="utf-8", max_codepoint=0xFFFF)))
-@pytest.mark.full
+@pytest.mark.ci
 def test_text_that_matches_the_openapi_pattern_is_accepted(text: str) -> None:
     assert TextField(trim_whitespace=False).run_validation(text)
 

@@ -42,7 +42,7 @@ def pause(pid: int) -> None:
     wait_until(lambda: "T (stopped)" in Path(f"/proc/{pid}/status").read_text(), "the process to pause")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_each_process_serves_and_is_counted_and_all_drain(web: ServiceProcess, metrics_address: str) -> None:
     for pid in (web.process.pid, child_of(web)):
         pause(pid)
@@ -59,7 +59,7 @@ def test_each_process_serves_and_is_counted_and_all_drain(web: ServiceProcess, m
     assert_drains(web)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_even_a_paused_child_dies_with_its_parent(web: ServiceProcess) -> None:
     def refuses_connections() -> bool:
         with socket.socket() as probe:
@@ -70,7 +70,7 @@ def test_even_a_paused_child_dies_with_its_parent(web: ServiceProcess) -> None:
     wait_until(refuses_connections, "the port to be free")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_server_fails_when_a_child_dies(web: ServiceProcess) -> None:
     os.kill(child_of(web), signal.SIGKILL)
     assert web.process.wait(30) == 1

@@ -47,7 +47,7 @@ def test_a_query_is_read_with_its_defaults() -> None:
 
 
 @given(st.from_regex(re.compile(ID, re.ASCII), fullmatch=True))
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_well_formed_cursor_is_accepted(position: str) -> None:
     assert asked(cursor=position)["cursor"] == int(position)
 

@@ -17,7 +17,7 @@ from draining import assert_drains
 from service_suite import ServiceProcess
 from servicekit.rest.server import WEB_THREADS
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).parents[1] / "sample_service/manage.py"
 # A service without the middleware that sets Content-Length, with each kind of response that the server sends in its own way.
 RESPONSES_SERVICE = """

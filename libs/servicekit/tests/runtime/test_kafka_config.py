@@ -52,7 +52,7 @@ def problem(*subscriptions: tuple[str, list[str]]) -> str | None:
     return access.problem()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_clients_log_in_and_missing_rights_are_named(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
     configure(settings, broker, tmp_path / "client.properties", {})
     producer = make_producer()
@@ -78,7 +78,7 @@ def test_a_setting_that_loses_events_is_refused(settings: Any, broker: BrokerThr
         make_producer()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("user", "has_them"), [("shop", False), ("broad", False), ("documented", True)])
 def test_share_groups_are_used_only_if_the_user_may_set_up_the_queue(
     settings: Any, broker: BrokerThread, tmp_path: Path, user: str, has_them: bool

@@ -28,7 +28,7 @@ from servicekit.runtime import processes
 from servicekit.runtime.processes import Worker, make_worker
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).parents[1] / "sample_service/manage.py"
 # Each command's options for its port and its host.
 OPTIONS = {"web": ("--port", "--host"), "worker": ("--health-port", "--health-host"), "jobs": ("--health-port", "--health-host")}

@@ -11,7 +11,7 @@ from peers.valkey import ValkeyServer, valkey
 from servicekit.runtime import valkey_requirements
 from tinykraft.testing.ports import free_ports
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture

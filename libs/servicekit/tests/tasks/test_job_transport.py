@@ -8,7 +8,7 @@ from kombu import Connection
 from servicekit.tasks.job_transport import Transport
 from tinykraft.testing import BrokerProcess
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def test_a_task_that_the_broker_refuses_is_not_reported_as_sent() -> None:

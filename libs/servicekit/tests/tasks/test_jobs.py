@@ -23,7 +23,7 @@ from tinykraft_wire.client.offers import offers_share_groups
 from tinykraft_wire.client.security import PLAINTEXT
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).parents[1] / "sample_service/manage.py"
 QUEUE = "sample-service-jobs"
 
@@ -71,6 +71,7 @@ def jobs(cluster: Cluster, valkey_server: ValkeyServer, tmp_path: Path) -> Jobs:
     return Jobs(cluster, valkey_server, tmp_path)
 
 
+@pytest.mark.full
 def test_jobs_keep_running_while_each_broker_is_killed_in_turn(cluster: Cluster, valkey_server: ValkeyServer, jobs: Jobs) -> None:
     """Killing each broker covers the worker's first bootstrap address, the queue's leader and the group's coordinator."""
     with jobs:
@@ -146,6 +147,7 @@ def test_signal_ends_the_worker_in_the_middle_of_a_long_job(
     assert jobs.process.wait(10) == 0
 
 
+@pytest.mark.full
 def test_worker_stops_promptly_while_all_brokers_are_down(cluster: Cluster, jobs: Jobs) -> None:
     jobs.start()
     jobs.wait_for_another()

@@ -145,7 +145,7 @@ def test_a_hanging_export_does_not_keep_a_process_from_ending(monkeypatch: pytes
     assert shut_down.wait(60)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_neither_library_is_imported_while_it_is_off() -> None:
     program = """
 import sys

@@ -93,7 +93,7 @@ def assert_equal_value(mine: Any, other: Any, version: int) -> None:
         assert mine == as_wire(other)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_message_has_the_same_bytes_and_values_as_in_kio(cls: type[Message]) -> None:
     from kio.serial import entity_reader, entity_writer
@@ -122,7 +122,7 @@ def test_every_message_module_is_compared_with_kio_or_listed_as_an_exception() -
     assert {cls.__module__ for cls in message_classes()} - {cls.__module__ for cls in CLASSES} == ELSEWHERE
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_comparison_detects_a_difference_in_a_nested_field() -> None:
     from kio.serial import entity_reader
     from tinykraft_wire.protocol.messages.list_offsets import ListOffsetsRequest
@@ -134,7 +134,7 @@ def test_comparison_detects_a_difference_in_a_nested_field() -> None:
         assert_same(message, value, 6)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_api_keys_match_kio() -> None:
     from kio.schema.index import api_key_map
 
@@ -144,7 +144,7 @@ def test_api_keys_match_kio() -> None:
     assert set(api_key_map) <= set(ours)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_error_codes_match_kio() -> None:
     from kio.schema.errors import ErrorCode as KioErrorCode
 
@@ -153,7 +153,7 @@ def test_error_codes_match_kio() -> None:
     assert {code: ours.get(code) for code in from_kio if from_kio[code] != ours.get(code)} == {}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("cls", [cls for cls in CLASSES if issubclass(cls, Request)], ids=lambda cls: cls.__name__)
 def test_flexible_versions_and_request_header_versions_match_kio(cls: type[Request]) -> None:
     for version in versions_of(cls):

@@ -22,7 +22,7 @@ from tinykraft_wire.record.compression import CODEC_NAMES, GZIP, LZ4, NONE, SNAP
 from tinykraft_wire.record.records import Record, iter_records
 
 CODECS = range(5)  # none, gzip, snappy, lz4 and zstd
-CODECS_OF_CLIENTS = [NONE, GZIP, SNAPPY, pytest.param(LZ4, marks=[needs_lz4, pytest.mark.full]), ZSTD]
+CODECS_OF_CLIENTS = [NONE, GZIP, SNAPPY, pytest.param(LZ4, marks=[needs_lz4, pytest.mark.ci]), ZSTD]
 # Offset, timestamp, key, value and headers. One header's name is not ASCII.
 RECORDS = [
     Record(0, 1_700_000_000_000, b"key", b"value"),

@@ -71,7 +71,7 @@ def test_concatenated_gzip_members_are_all_decompressed() -> None:
 
 
 @needs_lz4
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("sample", ["small", "random", "zeros"])
 def test_lz4_data_is_exchanged_with_another_library(sample: str) -> None:
     import lz4.frame
@@ -94,7 +94,7 @@ def test_concatenated_snappy_streams_are_all_decompressed_within_one_limit() -> 
 
 
 @needs_lz4
-@pytest.mark.full
+@pytest.mark.ci
 def test_lz4_has_independent_blocks() -> None:
     """Kafka's reader rejects linked blocks."""
     import lz4.frame

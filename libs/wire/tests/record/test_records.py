@@ -108,7 +108,7 @@ def test_header_name_that_is_not_utf8_gets_replacement_characters() -> None:
     assert record.headers == [("\N{REPLACEMENT CHARACTER}", None)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("codec", range(5), ids=CODEC_NAMES)
 def test_damaged_batch_decodes_or_raises_a_kafka_error(codec: int) -> None:
     """The checksum is not verified here, because a producer can send such bytes with a valid one."""

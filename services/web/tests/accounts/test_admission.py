@@ -40,7 +40,7 @@ def command(capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
     return run
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_invitation_works_once_and_is_not_used_up_by_a_rejected_sign_up(command: Callable[..., str]) -> None:
     assert sign_up("early") == "made"
     assert command("signup", "invitation") == command("signup") == "sign-up is by invitation"
@@ -85,7 +85,7 @@ def test_closed_board_admits_only_staff_invited_by_the_operator(command: Callabl
     assert User.objects.get().is_staff
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_latest_sign_up_mode_wins_whether_set_by_variable_or_by_staff(settings: Any) -> None:
     def start_with(value: str) -> str:
         """Simulate a start with this value of the variable ("" for unset), and return the mode. Only a changed value applies."""

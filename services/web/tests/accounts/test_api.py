@@ -59,7 +59,7 @@ def test_name_that_is_taken_is_rejected(name: str) -> None:
     assert OutboxEvent.objects.count() == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("name", ["admin", "Admin7", "board-staff", "운영자"])  # The last means "operator".
 def test_reserved_staff_names_are_rejected(name: str) -> None:
     answer = post("/v1/accounts", name=name, password=PASSWORD)
@@ -72,7 +72,7 @@ def test_a_password_that_is_easily_guessed_is_not_allowed(password: str, code: s
     assert answer.status_code == 403 and problems(answer) == {"password": code}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("body", "error_codes"),
     [
@@ -137,7 +137,7 @@ def test_sign_ups_are_rate_limited_by_network(limits: Any) -> None:
     assert {post("/v1/accounts", name=f"own{number}", password=PASSWORD).status_code for number in range(3)} == {201}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_concurrent_logins_all_succeed() -> None:
     account_create(name="minji", password=PASSWORD)
 
@@ -166,7 +166,7 @@ def test_login_rate_limit_expires_after_its_window(limits: Any, monkeypatch: pyt
     assert post("/v1/tokens", name="minji", password="x").status_code == 401
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     # The second "ape" is Cyrillic.
     ("first", "second"),

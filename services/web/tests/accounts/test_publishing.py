@@ -11,7 +11,7 @@ from servicekit.outbox.models import OutboxEvent
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).resolve().parents[2] / "manage.py"
 
 

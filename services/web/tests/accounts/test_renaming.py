@@ -15,7 +15,7 @@ from outbox_events import outbox_events
 from servicekit.rest.problems import BadInput, FieldConflict
 
 PASSWORD = "outbox before broker"
-pytestmark = [pytest.mark.full, pytest.mark.usefixtures("database")]
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("database")]
 
 
 def person(name: str, *, is_staff: bool = False) -> User:

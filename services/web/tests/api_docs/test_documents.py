@@ -71,7 +71,7 @@ def test_requests_share_the_fetched_documents(guest: Visitor, services: BoardSer
     assert services.asked.count(("popular", "GET", "/v1/openapi")) == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_club_describes_kafka_only_to_staff(join: Callable[..., Visitor], settings: Any) -> None:
     settings.MODE = "club"
     member = join("mina")

@@ -80,7 +80,7 @@ def test_nothing_is_cached_while_valkey_fails(guest: Visitor, services: BoardSer
     assert len(services.asked) == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Visitor, services: BoardServices) -> None:
     minji, jun, post = join("minji"), join("jun"), services.article()
     comment = services.comment(post["id"], content="by minji", writer_id=minji.id)
@@ -97,7 +97,7 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
     assert [service for service, _, _ in services.asked] == ["read-view"]  # Only to ask, once, whether jun likes the post.
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_hidden_posts_and_comments_are_not_cached_for_others(join: Join, guest: Visitor, services: BoardServices) -> None:
     boss, post, hidden_post = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
     minji = join("minji")
@@ -129,7 +129,7 @@ def test_comment_page_is_reused_when_its_etag_is_unchanged(database: Any, monkey
     assert (contents, sent_etags) == (["one", "one", "two", "two"], [None, "a", "a", "b"])
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_hidden_post_read_by_its_author_or_staff_is_not_cached_while_read_view_lags(
     join: Join, guest: Visitor, services: BoardServices
 ) -> None:
@@ -141,7 +141,7 @@ def test_hidden_post_read_by_its_author_or_staff_is_not_cached_while_read_view_l
         assert guest.get(make_hot(reader, services, post)).status == 403
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_responses_cached_for_staff_serve_staff_only(join: Join, guest: Visitor, services: BoardServices) -> None:
     boss = join("boss", is_staff=True)
     path = make_hot(boss, services, services.article())

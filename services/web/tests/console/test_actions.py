@@ -15,7 +15,7 @@ from waiting import wait_until
 
 from .conftest import Log
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 ACTIONS, RESET, SEND = "/console/actions", "/console/actions/reset/my/group", "/console/actions/send/comment-topic"
 DELETE = "/console/actions/delete/my/group"
 

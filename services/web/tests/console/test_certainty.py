@@ -7,7 +7,7 @@ from board_web.console import snapshot_store, snapshots, topic_pages
 from page_visitor import Visitor
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum, Voter
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 QUORUM = Quorum(1, 1, tuple(Voter(node, 50, 0) for node in (1, 2, 3)))
 # "All partitions are in sync", "not in sync: 0", "all in sync"; and "lag now: 0", "no lag".
 IN_SYNC = ("모든 파티션의 복제본이 동기화되었습니다", "동기화 안 됨 0", "모두 동기화됨")

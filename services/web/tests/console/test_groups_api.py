@@ -10,7 +10,7 @@ from board_web.accounts.models import User
 from page_visitor import Visitor
 
 PATH = "/v1/console/groups"
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def status_with_token(name: str) -> int:

@@ -40,7 +40,7 @@ def test_each_replica_gets_a_tile_with_its_state() -> None:
     assert [(reader.committed, reader.lag) for reader in row.readers if reader] == [(5, 2)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_thousand_partitions_and_a_hundred_groups_are_folded() -> None:
     other_topics = {f"topic-{number:03}": 10 for number in range(95)}
     large_cluster = cluster({"article-topic": 3, "__consumer_offsets": 50, **other_topics}, groups=100)

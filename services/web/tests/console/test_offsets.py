@@ -23,7 +23,7 @@ from tinykraft_cluster.progress import Cause, Progress, Status
 from tinykraft_cluster.snapshots import NoResponse
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 GROUP = "<b>team/a"
 
 

@@ -100,7 +100,7 @@ def test_a_deleted_offset_leads_to_the_first_that_is_left(log: Any, guest: Visit
     assert offsets(page) == [offset] and f"가장 가까운 오프셋은 {offset}입니다" in page.text  # Korean: "the nearest offset is"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_time_leads_to_its_first_record(log: Any, written: range, guest: Visitor) -> None:
     for time in ("2020-01-01T00:00", "1970-01-01T00:00"):
         assert offsets(guest.get(f"{RECORDS}?time={time}")) == [0]
@@ -119,19 +119,19 @@ def test_live_records_page_says_when_the_partition_has_no_leader(log: Any, overr
     assert 'id="moment"' in page.html and 'id="moment"' not in guest.get(RECORDS).html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("query", ["offset=x", "offset=-1", "offset=1" + "0" * 18, "time=x", "time=10000-01-01"])
 def test_invalid_offset_or_time_is_404(query: str, log: Any, guest: Visitor) -> None:
     assert guest.get(f"{RECORDS}?{query}").status == 404
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("path", ["topics/none", "topics/none/0", "topics/article-topic/7", "groups/none", "journey/5"])
 def test_unknown_topic_partition_or_group_is_404(path: str, log: Any, guest: Visitor) -> None:
     assert guest.get(f"/console/{path}").status == 404
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_topic_pages_show_settings_and_consumer_groups(log: Any, guest: Visitor) -> None:
     log.commit("a-reader", "user-topic", 0)
     assert "article-topic" in guest.get("/console/topics").text
@@ -160,7 +160,7 @@ def test_group_with_undescribed_members_shows_dashes(log: Any, override_cluster:
     assert "newer classic – Stable – – – 0" in guest.get("/console/groups").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_groups_have_their_type_and_epoch(log: Any, override_cluster: Override, guest: Visitor) -> None:
     """The type "consumer" uses KIP-848's rebalance protocol. "share" is a share group (KIP-932), which works as a queue."""
     member = Member("worker-1", "worker", "/127.0.0.1", (("user-topic", 0),))
@@ -193,7 +193,7 @@ def test_quorum_page_says_when_the_leader_is_unknown(log: Any, override_cluster:
     assert "응답하는 활성 컨트롤러가 없습니다" in guest.get("/console/quorum").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_journey_shows_when_a_group_read_the_post(
     log: Any, guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -252,7 +252,7 @@ def test_journey_follows_a_post_from_the_outbox_to_the_consumer_groups(log: Any,
     ],
     ids=["event unsent", "event sent", "only a later event unsent"],
 )
-@pytest.mark.full
+@pytest.mark.ci
 def test_journey_explains_why_a_posts_record_is_not_found(
     post_age: int, event_age: int, is_sent: bool, expected: str, log: Any, guest: Visitor, services: BoardServices
 ) -> None:
@@ -267,7 +267,7 @@ def test_journey_explains_why_a_posts_record_is_not_found(
     [(51_228, 0, False), (51_228, None, False), (30, 0, False), (0, 0, True), (600, 600, True)],
     ids=["imported", "imported and pruned", "recent sample", "new", "waited in the outbox"],
 )
-@pytest.mark.full
+@pytest.mark.ci
 def test_journey_shows_durations_only_from_a_measured_time_of_saving(
     post_age: int, event_age: int | None, has_durations: bool, log: Any, guest: Visitor, services: BoardServices
 ) -> None:
@@ -324,7 +324,7 @@ def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, 
     assert "데이터베이스와 맞지 않습니다: web." in page and "모두 발행했습니다" not in page
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_map_is_rendered_again_when_the_snapshot_or_language_changes(override_cluster: Override, guest: Visitor) -> None:
     """Parts of the map are cached."""
     before = guest.get("/console").text
@@ -346,7 +346,7 @@ def test_map_is_rendered_again_when_the_snapshot_or_language_changes(override_cl
     assert "Brokers 1/2" in english and "꺼짐" not in english
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(override_cluster: Override, guest: Visitor) -> None:
     partitions = {("large", index): Partition("large", index, None, 1, (1,), (), (), 0, index) for index in range(1000)}
     groups = {name: Group(name, "Empty", 1) for name in (f"group-{number:02}" for number in range(99))}
@@ -362,7 +362,7 @@ def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(overri
 
 
 @pytest.mark.parametrize("path", ["?topic=", "/topics?topic=", "/groups?group="])
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_filter_that_finds_nothing_says_so_and_keeps_the_moment(path: str, log: Any, guest: Visitor) -> None:
     # The filter is `"><em>`, which must be escaped. The form must keep `at`, the time of the snapshot.
     page = guest.get(f"/console{path}%22%3E%3Cem%3E&at=-1000")
@@ -371,7 +371,7 @@ def test_a_filter_that_finds_nothing_says_so_and_keeps_the_moment(path: str, log
     assert "일치하는 이름이 없습니다" not in guest.get(f"/console{path}").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_group_name_with_special_characters_is_escaped_in_links(override_cluster: Override, guest: Visitor) -> None:
     name, path = "team/a?b#c", "/console/groups/team%2Fa%3Fb%23c"
     override_cluster(groups={name: Group(name, "Empty", 1, (), (Position(name, "article-topic", 0, 0, 0),))})
@@ -381,7 +381,7 @@ def test_group_name_with_special_characters_is_escaped_in_links(override_cluster
 
 
 @pytest.mark.parametrize("path", ["/topics", "/topics/article-topic", "/groups?at=-1000"])
-@pytest.mark.full
+@pytest.mark.ci
 def test_outdated_snapshot_is_shown_with_its_time(path: str, override_cluster: Override, guest: Visitor) -> None:
     assert " 기준" not in guest.get(f"/console{path}").text  # Korean: "as of"
     override_cluster(brokers={})
@@ -414,7 +414,7 @@ def letter(log: Any) -> str:
     return f"/console/dead-letters/article-topic.read-view.dlt/0/{offset}"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_staff_can_replay_a_dead_letter(
     letter: str, join: Callable[..., Visitor], services: BoardServices, guest: Visitor
 ) -> None:
@@ -428,7 +428,7 @@ def test_staff_can_replay_a_dead_letter(
     assert (decision.action, decision.by.name) == ("replay", "cheolsu")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_dead_letter_stays_listed_when_its_replay_fails(
     letter: str, join: Callable[..., Visitor], services: BoardServices
 ) -> None:
@@ -447,7 +447,7 @@ def test_dead_letter_stays_listed_when_its_replay_fails(
     assert "cheolsu" in staff.get("/console/dead-letters").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_decisions_do_not_apply_to_dead_letters_of_a_recreated_topic(
     letter: str, override_cluster: Override, join: Callable[..., Visitor]
 ) -> None:
@@ -461,7 +461,7 @@ def test_decisions_do_not_apply_to_dead_letters_of_a_recreated_topic(
     assert letter in staff.get("/console/dead-letters").html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_older_dead_letters_appear_when_newer_ones_are_resolved(
     letter: str, log: Any, join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -476,7 +476,7 @@ def test_older_dead_letters_appear_when_newer_ones_are_resolved(
     assert dead_letters.counts(snapshots.shown(HttpRequest()).cluster) == {"read-view": count_before - 1}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_only_staff_can_replay_or_drop_dead_letters(
     letter: str, join: Callable[..., Visitor], services: BoardServices, guest: Visitor
 ) -> None:
@@ -494,7 +494,7 @@ def test_only_staff_can_replay_or_drop_dead_letters(
 # Access.
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("path", ["", "/topics", "/topics/article-topic/0", "/groups", "/quorum", "/outbox", "/dead-letters"])
 def test_only_staff_can_read_a_console_that_is_not_public(
     path: str, log: Any, settings: Any, guest: Visitor, join: Callable[..., Visitor]
@@ -505,7 +505,7 @@ def test_only_staff_can_read_a_console_that_is_not_public(
     assert join("cheolsu", is_staff=True).get(f"/console{path}").status == 200
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("host", "status"),
     [("localhost:8000", 200), ("127.0.0.1", 200), ("[::1]:8000", 200), ("192.168.0.5:8000", 302), ("localhost.example", 302)],

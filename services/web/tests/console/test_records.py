@@ -18,7 +18,7 @@ from event_histories import History
 from page_visitor import Page, Visitor
 from tinykraft_cluster import records
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 SEARCH = "/console/topics/numbers/search"
 START_MS = 4_102_444_800_000  # 2100-01-01T00:00Z, which retention never reaches.
 LETTERS = "article-topic.read-view.dlt"

@@ -136,7 +136,7 @@ def test_deleted_comment_is_withheld(story: Callable[[], Story], newest: Callabl
     assert content not in newest("comment-topic")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_hidden_comment_is_shown_only_to_staff(
     story: Callable[[], Story], newest: Callable[[str], set[str]], join: Callable[..., Any]
 ) -> None:
@@ -148,7 +148,7 @@ def test_hidden_comment_is_shown_only_to_staff(
     assert comment["content"] in newest("comment-topic")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_records_that_are_not_board_events_are_shown_only_to_staff(
     log: Any, newest: Callable[[str], set[str]], join: Callable[..., Any]
 ) -> None:
@@ -182,7 +182,7 @@ def test_account_names_and_the_ids_of_likers_are_withheld(
     assert "like_count" in page.html and "987654321" not in page.html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("down", [{"article"}, {"comment"}, {"article", "comment"}])
 def test_texts_are_withheld_while_their_service_is_down(
     down: set[str], story: Callable[[], Story], newest: Callable[[str], set[str]], services: BoardServices
@@ -194,7 +194,7 @@ def test_texts_are_withheld_while_their_service_is_down(
     assert bool(newest("article-topic") & post.texts) == ("article" not in down)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_dead_letter_reason_and_record_are_shown_only_to_staff(log: Any, guest: Any, join: Callable[..., Any]) -> None:
     reason, value = secret(), secret()
     headers = {
@@ -220,7 +220,7 @@ def found_by(visitor: Any, query: str) -> list[str]:
     return re.findall(r'<a href="(/console/topics/article-topic/0/\d+)"', page.html)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_search_and_download_reveal_nothing_that_is_withheld(
     story: Callable[[], Story], log: Any, guest: Any, join: Callable[..., Any], services: BoardServices
 ) -> None:

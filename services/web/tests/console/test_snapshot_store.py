@@ -97,7 +97,7 @@ def sampling(client: Redis, settings: Any, monkeypatch: pytest.MonkeyPatch) -> I
 
 
 @pytest.mark.usefixtures("sampling")
-@pytest.mark.full
+@pytest.mark.ci
 def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
     with client.pubsub() as subscription:
         subscription.subscribe(CLUSTER_CHANNEL)
@@ -113,7 +113,7 @@ def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, mo
     assert int(ask().cluster.cluster_id) > snapshot_count
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.usefixtures("sampling")
 def test_learners_board_records_offsets_while_nobody_looks(client: Redis, settings: Any) -> None:
     settings.MODE = "learner"
@@ -121,7 +121,7 @@ def test_learners_board_records_offsets_while_nobody_looks(client: Redis, settin
     assert snapshot_store.last(client) is None
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.usefixtures("sampling")
 def test_last_snapshot_is_served_when_no_broker_answers() -> None:
     assert ask().is_current

@@ -48,7 +48,7 @@ def at_the_machine(visitor: Any) -> Any:
     return visitor
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_index_links_to_all_nineteen_lessons(guest: Any, control: ControlPort) -> None:
     page = guest.get("/learn")
     assert "0/19" in page.text and page.text.count("아직") == 19  # Korean: "not yet"
@@ -60,7 +60,7 @@ def test_index_links_to_all_nineteen_lessons(guest: Any, control: ControlPort) -
     assert guest.get("/learn/20").status == guest.get("/learn/0").status == guest.get("/console/drills/nothing").status == 404
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_drill_has_a_page_of_its_own(guest: Any, control: ControlPort) -> None:
     page = guest.get("/console/drills")
     for name, drill in DRILLS.items():
@@ -74,7 +74,7 @@ def test_guest_is_sent_to_log_in_while_sign_up_is_closed(guest: Any, control: Co
     assert predict_and_start(guest).location == "/login?next=%2Flearn%2F12"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_first_visitor_predicts_signs_up_runs_the_drill_and_sees_the_explanation(guest: Any, control: ControlPort) -> None:
     # A guest's prediction is kept during the sign-up.
     assert "먼저 가입하기" in at_the_machine(guest).get("/learn/12").text  # Korean: "sign up first"
@@ -106,7 +106,7 @@ def test_first_visitor_predicts_signs_up_runs_the_drill_and_sees_the_explanation
     assert "예상과 같음" in guest.get("/learn").text and "1/19" in guest.get("/learn").text  # Korean: "as expected"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("language", "results", "clean_up_note"),
     [
@@ -134,7 +134,7 @@ def test_posts_that_remain_are_shown_with_the_command_of_the_deployment(join: An
     assert "To delete them, run docker compose run --rm board drill one-post" in staff.get("/learn/12").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_lessons_statement_is_shown_only_with_a_result(join: Any, control: ControlPort) -> None:
     staff, sentence = join("minji", is_staff=True), LESSONS[11].sentence.ko
     predict_and_start(staff)
@@ -143,7 +143,7 @@ def test_lessons_statement_is_shown_only_with_a_result(join: Any, control: Contr
     assert f'<h1 id="heading">{sentence}</h1>' in staff.get("/learn/12").html and sentence in staff.get("/learn").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("has_button", [True, False])
 def test_background_precedes_the_question_and_details_are_folded_below_the_explanation(
     join: Any, control: ControlPort, monkeypatch: pytest.MonkeyPatch, has_button: bool
@@ -161,7 +161,7 @@ def test_background_precedes_the_question_and_details_are_folded_below_the_expla
     assert re.search(r"</summary>\s*<p[^>]*>DEPTH</p>\s*</details>", page.html)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_timeline_is_shown_during_and_after_a_run_whose_steps_have_events(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True, language="en")
     predict_and_start(staff)
@@ -184,7 +184,7 @@ def test_drills_source_code_is_shown_only_with_the_result(join: Any, control: Co
     assert "def changes_without(" in staff.get("/learn/12").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_verdict_is_what_was_measured_not_what_the_text_claims(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     predict_and_start(staff, HARDLY_STOPS)
@@ -200,7 +200,7 @@ def test_the_verdict_is_what_was_measured_not_what_the_text_claims(join: Any, co
     assert "세 답 모두 맞지 않았습니다" in page.text and "예상과 같" not in page.text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     predict_and_start(staff, HARDLY_STOPS)
@@ -298,7 +298,7 @@ def test_degraded_cluster_must_be_restored_before_a_drill(join: Any, control: Co
     assert LEADER_DIES.button.ko not in page.text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("host", ["localhost:8000", "127.0.0.1:8000", "[::1]:8000"])
 def test_every_member_on_the_local_machine_may_start_drills(join: Any, control: ControlPort, host: str) -> None:
     join("minji", is_staff=True)
@@ -310,7 +310,7 @@ def test_every_member_on_the_local_machine_may_start_drills(join: Any, control: 
     assert control.orders == [{"name": "leader-dies", "replicas": 3, "by": "jun_h"}]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("request_meta", "proxies"),
     [
@@ -347,7 +347,7 @@ def test_remote_member_is_told_how_to_become_staff(join: Any, control: ControlPo
     assert predict_and_start(member).location == "/learn/12#run" and control.orders == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("answer", ["", "3", "-1", "x"])
 def test_drill_does_not_start_without_a_prediction(join: Any, control: ControlPort, answer: str) -> None:
     page = predict_and_start(join("minji", is_staff=True), answer)
@@ -494,7 +494,7 @@ def test_map_is_hidden_from_visitors_who_may_not_read_the_console(guest: Any, co
     assert LEADER_DIES.question.ko in page.text and "article -topic -0" not in page.text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("site_audience", "board_audience"), [("everybody", "staff"), ("members", "everybody")])
 def test_staff_take_lessons_while_something_is_private(
     join: Any, control: ControlPort, reading: Reading, site_audience: str, board_audience: str
@@ -506,7 +506,7 @@ def test_staff_take_lessons_while_something_is_private(
     assert [order["name"] for order in control.orders] == ["leader-dies"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_only_staff_get_links_to_the_console_while_a_board_is_private(
     join: Any, control: ControlPort, reading: Reading, services: Any
 ) -> None:

@@ -12,7 +12,7 @@ from page_visitor import PASSWORD, Visitor
 from servicekit.outbox.publishing import now
 
 __all__ = ["club"]
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 ASKED, UNCONFIRMED = "Add your e-mail address to get", "confirm your address with the link"
 
 

@@ -44,7 +44,7 @@ from web_tasks import run_tasks
 
 # Fixtures, which are listed here so that their imports count as used. `reading` sets who may read the site.
 __all__ = ["club", "reading"]
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def test_mail_is_sent_once_and_only_to_a_confirmed_address(club: Club, guest: Visitor) -> None:

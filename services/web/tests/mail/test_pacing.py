@@ -17,7 +17,7 @@ from page_visitor import Visitor
 from servicekit.outbox.publishing import now
 
 __all__ = ["club"]
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 QUOTA = "550 5.4.5 Daily user sending limit exceeded"
 
 

@@ -114,7 +114,7 @@ COSTLY = {
 }
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("kind", COSTLY)
 def test_pathological_inputs_take_linear_work(kind: str) -> None:
     text = COSTLY[kind](4000)
@@ -130,13 +130,13 @@ def test_repeated_marks_take_linear_work(seed: int) -> None:
     assert work(text) < 600 * len(text), repr(text)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_text_over_its_rendering_budget_is_shown_as_plain_text() -> None:
     text = COSTLY["a long address, used often"](32_000) + "<b>"
     assert render(text) == f'<p class="plain-text" dir="auto">{text.replace("<b>", "&lt;b&gt;")}</p>'
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_long_lists_tables_and_many_links_are_within_the_budget() -> None:
     html = render("- 사과\n" * 500 + "\n| 가 | 나 |\n|-|-|\n" + "| 1 | 2 |\n" * 500 + "\n" + "https://a.kr/docs에서 " * 500)
     assert (html.count("<li>"), html.count("<td>"), html.count("<a ")) == (500, 1000, 500)

@@ -33,7 +33,7 @@ from page_visitor import PASSWORD, Visitor
 from PIL import Image
 from servicekit.outbox.publishing import now
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 Join = Callable[..., Visitor]
 NAMES = ["John Smith", "José", "j.kim", "a.com", "O'Brien", "홍길동(총무)", "İpek Weiß", "Nguyễn Văn An"]
 OTHER_SCRIPTS = ["Ольга", "王伟", "山田さくら", "Οδυσσέας", "علی\u200cرضا", "דוד לוי", "प्रिया", "น้ำฝน", "ジョン・スミス"]

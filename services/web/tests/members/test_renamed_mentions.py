@@ -20,7 +20,7 @@ from page_visitor import Visitor
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now
 
-pytestmark = [pytest.mark.full, pytest.mark.usefixtures("database")]
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("database")]
 PAY = "Pay @Jun Park, please"
 
 

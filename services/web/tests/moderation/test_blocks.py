@@ -44,7 +44,7 @@ def test_posts_and_comments_of_a_blocked_person_are_left_out(guest: Visitor, joi
     assert "You have not blocked anybody" in member.get(undone.location).text and "Noise" in member.get("/b/free").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_post_of_a_blocked_person_stays_out_of_the_lists_of_staff_who_lock_it(join: Join, services: BoardServices) -> None:
     staff, pest = join("olga", is_staff=True), join("pest")
     services.article(title="A good post")
@@ -56,7 +56,7 @@ def test_a_post_of_a_blocked_person_stays_out_of_the_lists_of_staff_who_lock_it(
         assert "Noise" not in page.html and "A good post" in page.text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_number_of_blocks_is_limited(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blocks, "BLOCKS_MAX", 1)
     member, _, _ = join("minji", language="en"), join("pest"), join("other")

@@ -12,7 +12,7 @@ from board_web.moderation.models import Report
 from page_visitor import Visitor
 
 Join = Callable[..., Visitor]
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 
 def open_after_a_run(closer: ReportCloser) -> list[str]:

@@ -101,7 +101,7 @@ def test_staff_see_both_the_reported_and_the_edited_text(
     assert INSULT in staff.get("/mod").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("way", ["page", "page, with comments", "comment", "REST", "account"])
 def test_report_stays_open_when_the_author_deletes_the_text(
     way: str, staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
@@ -124,7 +124,7 @@ def test_report_stays_open_when_the_author_deletes_the_text(
     assert INSULT in queue and GONE in queue and "look" in queue and ("troll" in queue) == (way != "account")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_report_keeps_the_text_that_its_form_showed(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -150,7 +150,7 @@ def test_report_keeps_the_text_that_its_form_showed(
     assert "Your report has been sent" in member.get(response.location).text and INSULT in staff.get("/mod").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_dismissal_closes_only_the_reports_that_staff_have_seen(
     staff: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -196,7 +196,7 @@ def test_a_decision_that_is_tried_again_leaves_a_later_report_open(
     assert [open_report.text.content for open_report in Report.objects.filter(is_open=True)] == [INSULT]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_long_copy_has_a_page_of_its_own(staff: Visitor, author: Visitor, member: Visitor, services: BoardServices) -> None:
     report(member, services.article(writer_id=author.id, content="word " * 1000 + INSULT))
     (path,) = re.findall(r'href="(/mod/copy/\d+)"', staff.get("/mod").html)
@@ -204,7 +204,7 @@ def test_a_long_copy_has_a_page_of_its_own(staff: Visitor, author: Visitor, memb
     assert {visitor.get(page).status for visitor in (author, member) for page in (path, "/mod/closed")} == {403}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_copy_is_erased_30_days_after_its_last_report_was_closed(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
 ) -> None:
@@ -230,7 +230,7 @@ def test_the_copy_is_erased_30_days_after_its_last_report_was_closed(
     assert not any(INSULT.encode() in file.read_bytes() for file in directory.iterdir() if file.is_file())
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_staff_see_the_reported_pictures_until_the_copy_is_erased(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, settings: Any, tmp_path: Path
 ) -> None:
@@ -267,7 +267,7 @@ def test_staff_see_the_reported_pictures_until_the_copy_is_erased(
     assert stored() == {members_picture.id} and seen_by(staff) == [] and not ReportedPicture.objects.exists()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_picture_that_is_still_in_use_outlasts_the_copy(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, settings: Any, tmp_path: Path
 ) -> None:
@@ -282,7 +282,7 @@ def test_a_picture_that_is_still_in_use_outlasts_the_copy(
     assert member.client.get(address.path).getvalue().startswith(b"\xff\xd8")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_reports_of_earlier_releases_can_be_shown_and_dismissed(staff: Visitor, member: Visitor, services: BoardServices) -> None:
     """Reports from before copies were kept can still be shown and dismissed after the migration."""
     post = services.article(content=INSULT)

@@ -16,7 +16,7 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from django.utils import timezone
 from page_visitor import Visitor
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 Text = tuple[str, dict[str, Any]]  # Its path, and the fake service's record of it.
 
 

@@ -27,7 +27,7 @@ def rows(visitor: Visitor, path: str) -> list[str]:
     ]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_staff_see_their_decisions_before_the_events_are_processed(guest: Visitor, join: Join, services: BoardServices) -> None:
     staff = join("olga", is_staff=True, language="en")
     oldest, spam, misplaced = (services.article()["id"] for _ in range(3))
@@ -63,7 +63,7 @@ def test_staff_see_their_decisions_before_the_events_are_processed(guest: Visito
     assert rows(guest, "/b/free") == [f"{oldest}*"] and rows(staff, "/b/free") == [spam, oldest]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_post_that_staff_have_changed_leaves_their_lists_when_another_deletes_it(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -76,7 +76,7 @@ def test_a_post_that_staff_have_changed_leaves_their_lists_when_another_deletes_
     assert rows(staff, "/b/free") == rows(staff, "/") == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_staff_see_what_somebody_writes_after_they_have_removed_all_earlier_posts(join: Join, services: BoardServices) -> None:
     staff, writer = join("olga", is_staff=True), join("minji")
     services.article(writer_id=writer.id)
@@ -94,7 +94,7 @@ def test_pinned_posts_stand_above_the_first_page(guest: Visitor, join: Join, ser
     assert "Unpin one first" in join("olga", is_staff=True, language="en").post(f"/mod/article/{others[0]}", action="pin").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_locked_and_hidden_texts_are_labelled_with_their_state(guest: Visitor, join: Join, services: BoardServices) -> None:
     author = join("minji", language="en")
     post = services.article(writer_id=author.id, locked=True)["id"]

@@ -19,7 +19,7 @@ from servicekit.outbox.models import OutboxEvent
 Join = Callable[..., Visitor]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_member_reports_a_text_once_and_is_rate_limited(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -44,7 +44,7 @@ def test_member_reports_a_text_once_and_is_rate_limited(
     assert member.get("/report/comment/5").status == member.get("/report/user/5").status == 404
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_queue_lists_reports_until_staff_dismiss_them_or_delete_the_text(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -89,7 +89,7 @@ def test_queue_lists_reports_until_staff_dismiss_them_or_delete_the_text(
     assert set(Report.objects.values_list("note", flat=True)) == {""}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_moderation_pages_require_staff_and_a_csrf_token(guest: Visitor, join: Join, services: BoardServices) -> None:
     member, staff, post = join("minji", language="en"), join("olga", is_staff=True), services.article()
     for path in ("/mod", "/mod/u", "/mod/u/olga", f"/mod/article/{post['id']}", "/mod/comment/5"):

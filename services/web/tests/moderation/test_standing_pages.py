@@ -26,7 +26,7 @@ def _no_head_start(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(removals, "HEAD_START", timedelta(0))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_staff_suspend_an_account_and_grant_or_revoke_staff_status(join: Join) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     assert staff.get("/mod/u?name=MINJI").location == "/mod/u/minji" and staff.get("/mod/u/nobody").status == 404
@@ -48,7 +48,7 @@ def test_staff_suspend_an_account_and_grant_or_revoke_staff_status(join: Join) -
     assert [(user.name, user.is_suspended) for user in User.objects.filter(is_staff=True)] == [("minji", False)]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_one_action_suspends_a_spammer_and_removes_all_their_texts(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -64,7 +64,7 @@ class Stream:
         return {name: message[name] for name in message.keys() - {"brokers", "articles"}}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_stream_sends_a_count_only_to_its_member_and_ends_on_logout(
     join: Join, guest: Visitor, server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

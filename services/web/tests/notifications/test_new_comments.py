@@ -47,7 +47,7 @@ def new_ones(html: str) -> list[str]:
     return re.findall(r'<li id="c(\d+)" class="new"', html)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_comments_since_the_last_visit_are_marked_only_for_that_member(
     join: Join, guest: Visitor, services: BoardServices, post: str, write: Write, is_stored: bool
@@ -93,7 +93,7 @@ def test_a_new_comment_is_marked_although_another_was_deleted(
     assert marks(minji) == ["1"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_new_comments_on_a_later_page_are_still_marked_after_following_the_link(join: Join, post: str, write: Write) -> None:
     minji, first = join("minji"), write()
     for _ in range(120):
@@ -107,7 +107,7 @@ def test_new_comments_on_a_later_page_are_still_marked_after_following_the_link(
     assert address.endswith(f"#c{last}") and new_ones(minji.get(address).html) == [last]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("since", ["x", "2026-13-45T00:00:00.000Z", "\x00"])
 def test_invalid_since_parameter_still_shows_the_thread(join: Join, guest: Visitor, post: str, since: str) -> None:
     for visitor in (join("minji"), guest):
@@ -134,7 +134,7 @@ def test_stored_and_buffered_visits_are_deleted_with_the_account(join: Join, ser
     assert not Visit.objects.exists() and not visits.waiting(int(minji.id), {int(other)})
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_list_does_not_count_new_comments_of_blocked_people(join: Join, services: BoardServices, post: str, write: Write) -> None:
     minji, jun, olga = join("minji"), join("jun"), join("olga")
     services.now.articles[post]["writer_id"] = olga.id

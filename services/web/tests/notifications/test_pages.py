@@ -19,7 +19,7 @@ from page_visitor import Visitor
 Join = Callable[..., Visitor]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("path", ["/notifications", "/notifications/7", "/notifications/muted", "/a/7/notifications"])
 def test_page_is_503_with_an_explanation_and_requires_login(join: Join, guest: Visitor, path: str) -> None:
     page = join("minji", language="en").get(path)

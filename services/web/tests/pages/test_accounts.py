@@ -39,7 +39,7 @@ def test_form_errors_are_shown_and_keep_the_name_but_not_the_password(guest: Any
     assert page.status == 422 and "닉네임이나 비밀번호가 올바르지 않습니다" in page.text and 'value="minji"' in page.html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("name", "expected"),
     # Korean: "enter a name", "must begin with", "already taken", "cannot be used".
@@ -72,7 +72,7 @@ def test_editor_page_carries_the_user_id_for_drafts(join: Join) -> None:
     assert f'data-user="{minji.id}"' in minji.get("/b/free/new").html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_login_is_blocked_after_ten_wrong_passwords(guest: Any, join: Join) -> None:
     join("minji")
     for _ in range(10):
@@ -81,7 +81,7 @@ def test_login_is_blocked_after_ten_wrong_passwords(guest: Any, join: Join) -> N
     assert page.status == 422 and "분 후에 다시" in page.text  # Korean: "again in ... minutes"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_new_password_ends_other_sessions(join: Join, guest: Any) -> None:
     minji, new = join("minji"), "a new and longer one"
     guest.post("/login", name="minji", password=PASSWORD)
@@ -99,7 +99,7 @@ def test_a_new_password_ends_other_sessions(join: Join, guest: Any) -> None:
     assert guest.post("/login", name="minji", password=new).status == 303
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "address", ["https://evil.example/", "//evil.example", "/\\evil.example", "javascript:alert(1)", "http:evil"]
 )

@@ -64,7 +64,7 @@ def test_long_thread_is_paginated_by_cursor(guest: Any, services: BoardServices)
     assert "댓글 119." in guest.get(f"/a/{article['id']}{more[1]}").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_article_page_makes_two_service_calls_however_long_its_thread_is(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     for number in range(100):
@@ -76,7 +76,7 @@ def test_article_page_makes_two_service_calls_however_long_its_thread_is(join: J
     assert len(queries) <= 5
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_only_staff_can_post_on_the_notice_board(join: Join, services: BoardServices) -> None:
     minji, boss = join("minji"), join("boss", is_staff=True)
     assert 'href="/b/notice/new"' not in minji.get("/b/notice").html and 'value="notice"' not in minji.get("/b/notice/new").html
@@ -106,7 +106,7 @@ def test_member_can_write_read_edit_and_delete_a_post(join: Join, services: Boar
     assert gone.status == 410 and "삭제된 글입니다" in gone.text  # Korean: "deleted post"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("hidden_reason", ["", "rude"])
 def test_deleting_a_post_keeps_the_comments_of_others(
     join: Join, guest: Any, services: BoardServices, hidden_reason: str
@@ -134,7 +134,7 @@ def test_deleting_a_post_keeps_the_comments_of_others(
 
 
 @pytest.mark.parametrize("is_answered", [False, True])
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_deleted_post_stays_only_for_the_comments_of_others(
     join: Join, guest: Any, services: BoardServices, is_answered: bool
 ) -> None:
@@ -180,7 +180,7 @@ def test_a_preview_saves_nothing(join: Join, services: BoardServices) -> None:
     assert "<em>다르게</em>" in page.html and article["version"] == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_form_submitted_twice_creates_one_post(join: Join, services: BoardServices) -> None:
     key = "0b5f1f64-6d0c-4a4e-9d3b-0f2f4c0e7a11"  # The form's idempotency key.
     minji = join("minji")
@@ -294,7 +294,7 @@ def test_saving_twice_is_no_conflict(join: Join, services: BoardServices) -> Non
     assert [page.status for page in sent] == [303, 303] and sent[1].location == path
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_hidden_post_can_be_edited_by_its_author_but_not_read_by_others(join: Join, services: BoardServices) -> None:
     minji, staff, other = join("minji"), join("mod", is_staff=True), join("jun_h")
     article = services.article(writer_id=minji.id, content="숨긴 글", hidden_reason="광고")

@@ -21,7 +21,7 @@ from private_reading import Reading, reading
 from servicekit.outbox.publishing import now
 
 __all__ = ["reading"]
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 Join = Callable[..., Visitor]
 PUBLIC, LOUNGE, COMMITTEE = "free", "kafka", "django"  # The slugs of the boards for everybody, members and staff.
 # The warning for a text that mentions Mina, who is no member of staff.

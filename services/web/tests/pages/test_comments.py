@@ -157,7 +157,7 @@ def test_a_page_whose_comments_are_gone_leads_to_the_last_one(guest: Any, servic
     )
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_long_thread_can_be_paged_forwards_and_backwards(guest: Any, services: BoardServices) -> None:
     article = services.article()
     comments = [services.comment(article["id"])["id"] for _ in range(450)]
@@ -177,7 +177,7 @@ def test_long_thread_can_be_paged_forwards_and_backwards(guest: Any, services: B
     assert follow(guest, f"/c/{comments[0]}/before") == f"{path}#comments"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_author_can_edit_a_comment_and_no_other_member(join: Join, services: BoardServices) -> None:
     minji, other, article = join("minji"), join("jun"), services.article()
     comment = services.comment(article["id"], writer_id=minji.id, content="실수")
@@ -197,7 +197,7 @@ def test_the_author_can_edit_a_comment_and_no_other_member(join: Join, services:
     assert minji.get(path).status == 404
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_concurrent_edits_of_a_comment_do_not_overwrite_each_other(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/c/{services.comment(article['id'], writer_id=minji.id)['id']}"

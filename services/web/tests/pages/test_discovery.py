@@ -75,7 +75,7 @@ def test_markup_and_control_characters_are_escaped_or_removed_in_feeds_and_previ
 
 
 @pytest.mark.parametrize("path", DOCUMENTS)
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_document_is_sent_again_only_when_it_has_changed(guest: Visitor, services: BoardServices, path: str) -> None:
     post = services.article(like_count=1)
     services.article(like_count=1)
@@ -98,7 +98,7 @@ def test_a_feed_that_changes_all_the_time_has_no_date_in_the_future(guest: Visit
     assert timestamps == sorted(set(timestamps)) and timestamps[-1] <= time.time()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_feeds_sitemap_and_previews_omit_what_guests_may_not_read(join: Join, services: BoardServices) -> None:
     boss, minji = join("boss", is_staff=True), join("minji")
     hidden_post = services.article(title="secret", content="secret", hidden_reason="spam", writer_id=boss.id, like_count=1)

@@ -56,7 +56,7 @@ def test_the_console_knows_every_field_of_a_text() -> None:
         assert written <= set(contents.WRITTEN), "see WRITTEN in console/contents.py"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_page_of_a_post_shows_every_text(guest: Any, services: BoardServices) -> None:
     of_comment = {name: f"comment-{name}-text" for name in COMMENT_TEXTS}
     post = services.article(**TEXTS)
@@ -65,14 +65,14 @@ def test_the_page_of_a_post_shows_every_text(guest: Any, services: BoardServices
     assert [text for text in (*TEXTS.values(), *of_comment.values()) if text not in shown] == [], "see pages/article.html"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_list_shows_every_heading(guest: Any, services: BoardServices) -> None:
     services.article(**TEXTS)
     shown = guest.get("/b/free").text
     assert [name for name in POST_HEADINGS if TEXTS[name] not in shown] == [], "see pages/_row.html"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_text_is_sent_offered_for_editing_and_copied_into_a_report(join: Join, services: BoardServices) -> None:
     author = join("minji")
     assert author.post("/b/free/new", board="free", **TEXTS).status == 303

@@ -9,7 +9,7 @@ from board_web.clients import board
 from page_visitor import Visitor
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("is_blocking", "new_post_count"), [(False, 3), (True, 3), (True, 110)], ids=["no block", "block", "block and many new posts"]
 )
@@ -44,7 +44,7 @@ def rows(html: str, *, pinned: bool = False) -> list[str]:
     return re.findall(r'<li data-article="(\d+)"' + (' class="pinned"' if pinned else ""), html)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_order_by_activity_lists_each_post_once(join: Callable[..., Visitor], services: BoardServices) -> None:
     """This holds with a blocked author, and with posts of the drills between the others."""
     minji, pest = join("minji"), join("pest")
@@ -63,7 +63,7 @@ def test_the_order_by_activity_lists_each_post_once(join: Callable[..., Visitor]
     assert listed == [post["id"] for post in posts if post["writer_id"] == "7" and post["board_id"] == "1"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_first_page_begins_with_five_pinned_posts(guest: Visitor, services: BoardServices) -> None:
     services.boards[1]["listed"] = False
     board.boards.reload()
@@ -82,7 +82,7 @@ def test_the_first_page_begins_with_five_pinned_posts(guest: Visitor, services: 
     assert re.search(r'href="/"\s+aria-current="page">\s*최신', html)  # Without read-view, the order is "newest".
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_pinned_posts_follow_own_decisions_at_once_and_blocks(join: Callable[..., Visitor], services: BoardServices) -> None:
     staff, minji, pest = join("olga", is_staff=True), join("minji"), join("pest")
     post = services.article(writer_id=pest.id)["id"]

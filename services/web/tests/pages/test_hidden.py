@@ -25,7 +25,7 @@ def test_author_and_staff_can_read_a_hidden_post(join: Callable[..., Visitor], s
     assert refused.status == 403 and "긴 글</textarea>" in refused.html and len(services.now.comments[post]) == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_others_cannot_read_or_write_comments_of_a_hidden_or_deleted_post(
     join: Callable[..., Visitor], services: BoardServices
 ) -> None:

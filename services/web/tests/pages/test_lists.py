@@ -110,7 +110,7 @@ def test_pages_after_the_tenth_use_a_cursor(guest: Any, services: BoardServices)
     assert re.search(r'href="\?sort=active&amp;before=[^"]+"', guest.get("/b/free?page=10&sort=active").html)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     "path",
     [
@@ -192,7 +192,7 @@ def test_popular_has_a_page_for_each_of_seven_days(guest: Any, services: BoardSe
 
 
 @pytest.mark.parametrize(("path", "calls"), [("/", 2), ("/b/free", 1), ("/popular", 1)])
-@pytest.mark.full
+@pytest.mark.ci
 def test_list_needs_a_constant_number_of_calls_and_queries(
     path: str, calls: int, join: Callable[..., Any], services: BoardServices
 ) -> None:
@@ -272,7 +272,7 @@ def test_page_is_served_when_other_services_time_out(
     assert page.status == 200 and "지금은 새 글을 불러올 수 없습니다" in page.text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("sort", ["new", "active", "liked"])
 def test_the_next_page_repeats_nothing_when_posts_have_arrived(guest: Any, services: BoardServices, sort: str) -> None:
     def rows(page: Any) -> list[str]:

@@ -16,7 +16,7 @@ from board_web.caching import hot_posts
 from board_web.console import contents
 from event_histories import BEGIN, History
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 Join = Callable[..., Any]
 POLL = {"question": "누가 와요?", "options": ["<b>네</b>", "no"], "multiple": True, "names_shown": True, "closes_at": None}
 TYPED = {"options": " <b>네</b>\r\n\r\nno\r\n", "multiple": "1", "names_shown": "0", "closes_at": "2999-01-01T09:00"}

@@ -145,7 +145,7 @@ def test_a_proxy_that_does_not_say_https_causes_no_endless_redirect(
 
 
 @pytest.mark.usefixtures("public")
-@pytest.mark.full
+@pytest.mark.ci
 def test_members_of_a_public_board_see_nothing_about_kafka(join: Join, guest: Visitor) -> None:
     member, staff = join("mina"), join("olga", is_staff=True)
     # `./board` is the operator's command-line tool, and 콘솔 means "console".

@@ -9,7 +9,7 @@ import pytest
 from board_services import BoardServices
 from page_visitor import Visitor
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 KEY = "0b5f1f64-6d0c-4a4e-9d3b-0f2f4c0e7a11"
 
 

@@ -32,7 +32,7 @@ def test_a_post_is_saved_once_for_one_member(join: Join, guest: Visitor, service
     assert save(minji, "99").status == 404 and not SavedPost.objects.exists()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_unreadable_saved_post_is_listed_without_its_title(join: Join, services: BoardServices) -> None:
     minji, pest = join("minji", language="en"), join("pest")
     hidden, deleted, _ = saved = [services.article(title="secret", writer_id=writer_id) for writer_id in (7, 7, pest.id)]
@@ -50,7 +50,7 @@ def test_unreadable_saved_post_is_listed_without_its_title(join: Join, services:
     assert (page.text.count("secret"), page.text.count("deleted or hidden")) == (1, 1)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_saved_list_is_paginated_and_limited(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(views, "ROWS", 2)
     monkeypatch.setattr(posts, "SAVED_MAX", 3)
@@ -64,7 +64,7 @@ def test_saved_list_is_paginated_and_limited(join: Join, services: BoardServices
     assert minji.get(older).location == "/saved" and minji.get("/saved?before=x").status == 404
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_saved_posts_are_deleted_with_the_account(join: Join, services: BoardServices) -> None:
     minji, jun, post = join("minji"), join("jun"), services.article()["id"]
     save(minji, post)

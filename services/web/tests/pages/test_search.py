@@ -63,13 +63,13 @@ def test_filters_are_passed_on_by_id(guest: Visitor, join: Join, services: Board
 @pytest.mark.parametrize(
     ("query", "expected"), [("in=no", "no such board"), ("by=no", "Nobody has"), ("since=no", "no such period")]
 )
-@pytest.mark.full
+@pytest.mark.ci
 def test_invalid_filter_is_explained_without_searching(join: Join, services: BoardServices, query: str, expected: str) -> None:
     page = join("minji", language="en").get(f"/search?q=kept&{query}")
     assert (page.status, services.searched) == (200, []) and expected in page.text and 'value="kept"' in page.html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_results_omit_blocked_people_and_deleted_accounts(guest: Visitor, join: Join, services: BoardServices) -> None:
     member, pest, gone = join("minji", language="en"), join("pest"), join("gone")
     member.post("/u/pest/block", form_at="/u/pest")

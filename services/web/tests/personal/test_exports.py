@@ -58,7 +58,7 @@ def test_export_is_written_once_and_only_its_owner_can_fetch_it(join: Join, gues
     assert [path.stat().st_mode & 0o777 for path in directory.iterdir()] == [0o600]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_member_has_one_export_and_requests_are_rate_limited(join: Join, directory: Path) -> None:
     minji = join("minji")
     for _ in range(limits.DOWNLOADS_PER_ACCOUNT):
@@ -67,7 +67,7 @@ def test_member_has_one_export_and_requests_are_rate_limited(join: Join, directo
     assert len(list(directory.iterdir())) == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_export_is_deleted_after_a_day_by_a_purge_and_with_its_account(join: Join, directory: Path) -> None:
     minji = prepared(join("minji"))
     Export.objects.update(created_at=now() - export_files.RETENTION)

@@ -48,7 +48,7 @@ def test_deleting_an_account_erases_its_name_and_email(join: Join) -> None:
     assert join("minji").id != minji.id  # The name is free again.
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_pages_hide_a_deleted_accounts_texts_before_the_services_remove_them(join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("jun", language="en")
     post = services.article(writer_id=minji.id, title="secret title", content="secret text")
@@ -66,7 +66,7 @@ def test_pages_hide_a_deleted_accounts_texts_before_the_services_remove_them(joi
     assert "secret" not in jun.get(f"/c/{comment['id']}/reply").html + jun.get(f"/c/{reply['id']}/reply").html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_staff_delete_the_account_of_a_suspended_member(join: Join) -> None:
     olga, minji, jun = join("olga", is_staff=True), join("minji"), join("jun")
     join("tom", is_staff=True)
@@ -81,7 +81,7 @@ def test_staff_delete_the_account_of_a_suspended_member(join: Join) -> None:
     assert (decision.subject_id, decision.staff_id, decision.reason) == (int(minji.id), int(olga.id), "본인 요청")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_last_member_of_staff_cannot_leave_and_no_newcomer_becomes_staff(join: Join, database: Any) -> None:
     olga, tom = join("olga", is_staff=True), join("tom", is_staff=True)
     assert tom.post("/settings/delete", password=PASSWORD).status == 303

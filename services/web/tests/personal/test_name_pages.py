@@ -6,7 +6,7 @@ import pytest
 from board_rules.decisions.models import Decision
 from page_visitor import PASSWORD, Visitor
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 Join = Callable[..., Visitor]
 PAGE = "/settings/name"
 

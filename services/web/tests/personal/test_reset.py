@@ -228,7 +228,7 @@ def request_reset(text: str, language: str = "ko") -> Page:
     return visitor.post("/forgot", name_or_email=text)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_member_with_an_email_address_gets_a_link_in_their_language(guest: Visitor, mailbox: Mailbox) -> None:
     assert guest.post("/signup", name="민지", password=PASSWORD, email="민지@example.org").status == 422
     assert guest.post("/signup", name="민지", password=PASSWORD, email=" Minji@example.org ").status == 303
@@ -248,7 +248,7 @@ def test_member_with_an_email_address_gets_a_link_in_their_language(guest: Visit
     ("url", "host"),
     [(f"{SITE}:8443", "board.example.org"), ("http://10.0.0.2", "[10.0.0.2]"), ("http://[fd00::2]:81", "[IPv6:fd00::2]")],
 )
-@pytest.mark.full
+@pytest.mark.ci
 def test_mail_has_the_site_name_in_its_subject_and_the_public_host_in_helo_and_message_id(
     join: Join, mailbox: Mailbox, settings: Any, monkeypatch: pytest.MonkeyPatch, url: str, host: str
 ) -> None:
@@ -263,7 +263,7 @@ def test_mail_has_the_site_name_in_its_subject_and_the_public_host_in_helo_and_m
     assert mailbox.greeting == host and message["Message-ID"].endswith(f"@{host}>")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mailbox: Mailbox) -> None:
     minji = join("minji")
     assert minji.post("/settings/email", email="a@example.org", password="wrong").status == 422
@@ -279,7 +279,7 @@ def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mail
     assert mailbox.take() == [] and use_link(path_in(text_of(message))).location == "/reset/ended"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_response_does_not_reveal_whether_an_account_exists_and_mail_is_rate_limited(
     join: Join, mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -340,7 +340,7 @@ def test_mail_is_retried_with_backoff_and_is_counted_and_sent_once(join: Join, m
     assert use_link(path_in(text_of(message))).location == "/reset/done"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_mail_is_dropped_on_a_permanent_error_account_deletion_or_after_a_day(join: Join, mailbox: Mailbox) -> None:
     for name, answer in (("refused", "550 no such person"), ("leaver", "451 later"), ("late", "451 later")):
         give_address(join(name), f"{name}@example.org")
@@ -388,7 +388,7 @@ def test_waiting_mails_are_bounded(mailbox: Mailbox, monkeypatch: pytest.MonkeyP
     assert len(run_tasks()) == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("scheme", ["smtp+starttls", "smtps"])
 def test_smtp_password_is_sent_only_to_a_trusted_server_and_never_logged(
     scheme: str, request: pytest.FixtureRequest, join: Join

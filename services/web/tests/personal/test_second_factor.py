@@ -22,7 +22,7 @@ from django.db import connection
 from mail_server import MailServer
 from page_visitor import PASSWORD, Page, Visitor
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 PAGE, NEW_PASSWORD = "/settings/second-factor", "a quite different one"
 Join = Callable[..., Visitor]
 

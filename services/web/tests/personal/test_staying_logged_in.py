@@ -89,7 +89,7 @@ def delete_account(user: User) -> None:
     leaving.account_delete(user, by=None)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("action", [change_password, reset_password, suspend_briefly, add_second_factor, delete_account])
 def test_a_change_of_the_account_ends_its_refresh_tokens(mina: User, action: Callable[[User], Any]) -> None:
     app = log_in()
@@ -140,7 +140,7 @@ def test_bad_input_is_refused() -> None:
         assert log_in(app_name=value)["status"] == 400
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_member_logs_out_one_of_their_own_apps(join: Callable[..., Visitor]) -> None:
     member, stranger = join("minji", language="en"), join("jun")
     lost, kept = log_in("minji", app_name="<i>Phone"), log_in("minji")

@@ -48,7 +48,7 @@ from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
 from servicekit.upkeep.erasing.waiting import NotErased
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 Json = dict[str, Any]
 
 

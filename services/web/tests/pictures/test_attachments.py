@@ -118,7 +118,7 @@ FILE_NAMES = [
 ]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_name_survives_a_plain_form_the_editor_and_the_rest_api(mina: Visitor, api: Client, services: BoardServices) -> None:
     for name in FILE_NAMES:
         # A browser's form sends a quotation mark in a file name as %22.
@@ -135,7 +135,7 @@ def test_a_name_survives_a_plain_form_the_editor_and_the_rest_api(mina: Visitor,
             assert unquote(response["Content-Disposition"].removeprefix("attachment; filename*=utf-8''")) == name
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_any_punctuation_is_shown_in_a_link_and_in_a_description() -> None:
     """Random names must survive Markdown rendering unchanged, as the text of a link and as a picture's alt text."""
     pieces, rng = [*string.punctuation, *"ab1한 ", "\\", "__", "**", "www.a.com", "C:\\", "´"], random.Random(1)

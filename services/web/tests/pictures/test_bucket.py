@@ -35,7 +35,7 @@ from servicekit.outbox.publishing import now
 from servicekit.upkeep.erasing.waiting import NotErased
 from tinykraft.testing.ports import free_ports
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 NAME = f"pictures/7/{'a' * 24}-64x48.jpg"  # A valid storage name: pictures/OWNER/ID-SIZE.jpg
 
 

@@ -104,7 +104,7 @@ def test_a_large_image_is_in_an_unnamed_file_unless_the_disk_is_full(
     assert str(tmp_path) not in mappings.read_text()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(("side", "status"), [(100, 0), (6000, -signal.SIGKILL)])
 def test_on_macos_the_decoder_is_killed_when_it_takes_too_much_memory(side: int, status: int) -> None:
     # Linux passes the peak memory of a process on through `exec`, but not through `fork`.
@@ -187,7 +187,7 @@ def test_colour_primaries_of_an_nclx_box_are_applied(kind: str, primaries: int, 
     assert opened(convert(data, kind)[0]).getpixel((32, 32)) == pytest.approx(in_srgb, abs=5)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
 def test_cropping_has_the_limits_of_the_decoder() -> None:
     program = """
@@ -260,7 +260,7 @@ def test_an_animation_keeps_its_frames_and_times(kind: str) -> None:
     assert output.info["loop"] == 0
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_animation_with_too_many_frames_or_pixels_is_rejected() -> None:
     frames = [Image.new("L", (2, 2), number % 2 * 255) for number in range(picture_sizes.FRAMES_MAX + 1)]
     too_many_frames = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:])

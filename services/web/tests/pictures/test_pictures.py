@@ -98,7 +98,7 @@ def test_a_text_shows_a_picture_with_its_size_and_description() -> None:
     assert "<img" not in render(f"![a](//other.example{address.path}) ![a](/logout) `{address.markdown('a')}`")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_form_without_javascript_posts_pictures(mina: Visitor, guest: Visitor) -> None:
     assert 'enctype="multipart/form-data"' in mina.get("/b/free/new").html
     pictures = [file(photo((2688, 400))), file(encoded(scene(), "PNG"))]
@@ -124,7 +124,7 @@ def test_comment_with_only_a_picture_is_accepted_and_stored_once_when_sent_twice
     assert comment["content"] == f"![Picture]({path})"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_edits_and_previews_take_pictures(mina: Visitor, services: BoardServices) -> None:
     article = services.article(writer_id=mina.id)
     comment = services.comment(article["id"], writer_id=mina.id)
@@ -135,7 +135,7 @@ def test_edits_and_previews_take_pictures(mina: Visitor, services: BoardServices
     assert f"댓글\n\n![Picture]({path})</textarea>" in preview.html and statuses(path, mina) == [200]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_rejected_file_loses_neither_the_text_nor_the_other_files(mina: Visitor, services: BoardServices) -> None:
     page = mina.post("/b/free/new", board="free", title="산", content="긴 글", pictures=[file(SVG, "<a>.png"), file()])
     assert page.status == 422 and "&lt;a&gt;.png: This is not a picture" in page.html and not services.now.articles
@@ -162,7 +162,7 @@ def with_size(data: bytes, width: int, height: int) -> bytes:
     return data[:size_offset] + struct.pack(">HH", height, width) + data[size_offset + 4 :]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("data", "code"),
     [
@@ -182,7 +182,7 @@ def test_invalid_picture_is_rejected_and_not_stored(mina: Visitor, uploads: Path
     assert not stored(uploads) and not Picture.objects.exists()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("module", "name", "value", "status", "code"),
     [
@@ -265,7 +265,7 @@ def test_moderation_page_shows_the_pictures_of_a_long_post(join: Join, services:
     assert f'<img src="{address.path}"' in join("boss", is_staff=True).get(f"/mod/article/{article['id']}").html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_picture_in_a_comment_is_visible_only_while_the_comment_and_its_post_are(
     mina: Visitor, guest: Visitor, services: BoardServices
 ) -> None:
@@ -280,7 +280,7 @@ def test_picture_in_a_comment_is_visible_only_while_the_comment_and_its_post_are
     assert statuses(picture["url"], guest, mina) == [404, 404]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_pictures_are_cached_privately_and_revalidation_needs_one_service_call(
     mina: Visitor, guest: Visitor, services: BoardServices
 ) -> None:
@@ -304,7 +304,7 @@ def test_pictures_are_cached_privately_and_revalidation_needs_one_service_call(
     assert fetch(guest.client, path, **{"If-None-Match": response["ETag"]})[0] == 503
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_quota_has_room_again_when_a_post_is_deleted(mina: Visitor, services: BoardServices, settings: Any) -> None:
     settings.PICTURE_QUOTA_MB = 1
     mina.post("/b/free/new", board="free", title="산", content="", pictures=file())
@@ -315,7 +315,7 @@ def test_the_quota_has_room_again_when_a_post_is_deleted(mina: Visitor, services
     assert upload(mina).status_code == 201 and Picture.objects.count() == 1
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_unused_pictures_are_deleted_after_two_days_or_by_a_purge(
     mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -344,7 +344,7 @@ def test_unused_pictures_are_deleted_after_two_days_or_by_a_purge(
     )
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_nothing_is_deleted_while_a_service_is_down_or_has_lost_its_database(
     mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -361,7 +361,7 @@ def test_nothing_is_deleted_while_a_service_is_down_or_has_lost_its_database(
     assert stored(uploads) == {path}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_pictures_are_exported_and_erased_with_the_account(
     mina: Visitor, guest: Visitor, services: BoardServices, uploads: Path
 ) -> None:
@@ -377,7 +377,7 @@ def test_pictures_are_exported_and_erased_with_the_account(
     assert not stored(uploads) and not Picture.objects.exists()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_concurrent_uploads_cannot_exceed_the_quota(
     mina: Visitor, uploads: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -390,7 +390,7 @@ def test_concurrent_uploads_cannot_exceed_the_quota(
     assert upload(mina).json()["code"] == "over_quota" and stored(uploads) == {path}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_data_download_streams_pictures_without_copying_them(mina: Visitor, uploads: Path) -> None:
     path = upload(mina).json()["url"]
     response = api_client(mina).get("/v1/accounts/me/data")

@@ -38,7 +38,7 @@ def thumbnail(mina, guest):
     return address
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_thumbnail_has_the_readers_of_its_picture_and_is_deleted_with_it(thumbnail, mina, guest, services):
     response = guest.client.get(thumbnail)
     assert Image.open(io.BytesIO(response.content)).size == (192, 192) and "private" in response["Cache-Control"]
@@ -51,7 +51,7 @@ def test_thumbnail_has_the_readers_of_its_picture_and_is_deleted_with_it(thumbna
     assert mina.client.get(thumbnail).status_code == 404
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_request_is_redirected_to_the_picture_while_another_picture_is_being_converted(thumbnail, guest, monkeypatch):
     monkeypatch.setattr(thumbnails, "WAIT_SECONDS", 0)
     with converting.decoder_lock:
@@ -59,7 +59,7 @@ def test_request_is_redirected_to_the_picture_while_another_picture_is_being_con
     assert response["Location"] == Picture.objects.get().address.page_path and not Picture.objects.get().thumbnail
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_failed_thumbnail_is_not_tried_again_at_once(thumbnail, guest, monkeypatch):
     attempts = []
 
@@ -73,7 +73,7 @@ def test_a_failed_thumbnail_is_not_tried_again_at_once(thumbnail, guest, monkeyp
     assert guest.client.get(thumbnail).status_code == 302 and len(attempts) == 2
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_new_picture_and_its_thumbnail_are_served_while_the_disk_is_full(thumbnail, guest, monkeypatch):
     def write_lock():
         raise OperationalError("database or disk is full")
@@ -86,7 +86,7 @@ def test_a_new_picture_and_its_thumbnail_are_served_while_the_disk_is_full(thumb
         assert response.status_code == 200 and opened(response.getvalue()).width
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_only_an_upload_of_the_author_has_a_thumbnail_in_lists(thumbnail, mina, join, services):
     jun = join("jun")
     for text in (f"![a]({thumbnail.removesuffix('/thumbnail')})", PICTURE):
@@ -96,7 +96,7 @@ def test_only_an_upload_of_the_author_has_a_thumbnail_in_lists(thumbnail, mina, 
         assert re.findall('class="thumbnail" src="(.*?)"', html) == expected and "jun" in html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_an_avatar_keeps_the_top_of_an_upright_picture():
     standing_person = Image.new("RGB", (900, 1600), "blue")
     standing_person.paste("red", (300, 50, 600, 300))
@@ -104,7 +104,7 @@ def test_an_avatar_keeps_the_top_of_an_upright_picture():
     assert avatar.size == (192, 192) and is_near(avatar.getpixel((96, 35)), (255, 0, 0))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("left", "right", "ground"), [("navy", "black", None), ("red", "white", (36, 38, 43)), ("black", "white", (118, 118, 118))]
 )
@@ -146,7 +146,7 @@ def test_adjacent_pictures_form_a_gallery_and_attachments_become_cards(database,
     assert html.count("<p>") == html.count("</p>")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_an_avatar_is_beside_texts_until_its_account_is_suspended(mina, join, guest, services):
     article = services.article(writer_id=mina.id)
     services.comment(article["id"], writer_id=mina.id)

@@ -90,7 +90,7 @@ def test_upload_form_may_exceed_the_body_limit_of_other_requests(join: Callable[
     [({"content_length": 10**9}, "may have 100 MB"), ({}, "may have 100 MB"), ({"slot_count": 0}, "busy with other pictures")],
     ids=["declared too large", "turns out too large", "no free slot"],
 )
-@pytest.mark.full
+@pytest.mark.ci
 def test_rejected_upload_is_answered_early_and_keeps_its_text(
     join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch, options: dict[str, int], reason: str
 ) -> None:

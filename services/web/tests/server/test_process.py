@@ -21,7 +21,7 @@ from draining import assert_drains
 from peers.valkey import valkey
 from service_suite import Database, ServiceProcess
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).resolve().parents[2] / "manage.py"
 
 
@@ -100,7 +100,7 @@ def test_django_deployment_check_has_no_warnings(proxy: str) -> None:
     assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("variables", "is_public"),
     [

@@ -88,7 +88,7 @@ def send_lines(connection: socket.socket, count: int) -> int:
     return count
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("begin", [b"", GET], ids=["silence", "half a head"])
 def test_connection_with_incomplete_headers_is_closed_after_a_timeout(begin: bytes, port: int) -> None:
     with connect(port) as client:
@@ -109,7 +109,7 @@ def test_incomplete_body_gets_408(port: int) -> None:
         assert b" 408 " in read(client).splitlines()[0]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_keep_alive_connection_may_idle_longer_than_the_header_timeout(port: int) -> None:
     with connect(port) as client:
         for _ in range(2):
@@ -182,7 +182,7 @@ def test_a_large_body_does_not_count_towards_the_head_that_follows_it() -> None:
     assert echoes(responses_to([post(body, b"") + last[:20], last[20:]])) == [body, b"last"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_kept_connection_takes_large_bodies_with_an_offer_and_expect(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol, "HEAD_SECONDS", 30)
     monkeypatch.setattr(request_threads.RequestThreads, "_body_seconds", 30)

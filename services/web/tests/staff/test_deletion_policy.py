@@ -8,7 +8,7 @@ from board_services import BoardServices
 from board_web.accounts import set_up
 from page_visitor import PASSWORD, Page, Visitor
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 SETTINGS = "/mod/settings"
 
 

@@ -20,7 +20,7 @@ def picture_at(guest: Visitor, path: str) -> Any:
     return Image.open(io.BytesIO(response.content))
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_guest_of_a_members_site_gets_its_name_and_icons(guest: Visitor, reading: Reading) -> None:
     reading.set(site="members")
     current.change(name='한빛 "산악회"', accent="pine")

@@ -21,7 +21,7 @@ from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now
 from web_tasks import run_tasks
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 LIST = "이름,이메일\n김민지,minji@example.org\n박준,jun@example.org\n이하나,\n"
 LINK = re.compile(r"/signup\?invitation=\w+")
 

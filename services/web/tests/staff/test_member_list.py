@@ -147,7 +147,7 @@ def test_each_table_has_its_own_headings() -> None:
     assert people_of("이름,등급,이메일\n이하나,회원,메일 없음\n박준,회원,jun@example.org") == [JUN]  # A role is no heading.
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_workbooks() -> None:
     members = [["명단"], [], [None, "이름", "이메일", "전화"], [None, *MINJI, 1012345678]]
     content = workbook(notes=[["Ask the chair"]], members=members, new=[list(JUN)], hidden=[["Gone", "gone@example.org"]])
@@ -305,7 +305,7 @@ def test_staff_choose_the_encoding_by_a_sample() -> None:
     assert [group.title for group in preview_of(KOREAN).groups] == ["Columns (Row 1)"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_hidden_and_struck_out_rows_are_unticked() -> None:
     import openpyxl
     from openpyxl.cell.rich_text import CellRichText, TextBlock
@@ -329,7 +329,7 @@ def test_hidden_and_struck_out_rows_are_unticked() -> None:
     }
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_formulas_escapes_and_formatted_empty_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     content = workbook(now=[["Name", "Email"], ["Ann Lee_x000D_", "a@x.org_x000D_"], ["Bo", "=C3"]])
     ann = ("Ann Lee", "a@x.org")

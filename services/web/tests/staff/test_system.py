@@ -224,7 +224,7 @@ def test_state_of_brokers_and_consumers_is_unknown_without_a_fresh_snapshot(
     assert "it is not known whether" in page_text()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_services_that_hang_share_one_deadline(
     page_text: Callable[[], str], services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:

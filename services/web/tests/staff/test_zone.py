@@ -47,7 +47,7 @@ def test_cached_times_follow_a_change_of_the_zone(
     assert staff.get("/popular/2026-07-03").status == 404 and "/popular/2026-07-09" in staff.get("/popular/2026-07-10").html
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_zone_changes_only_by_a_valid_choice(staff: Visitor) -> None:
     assert staff.post("/mod/site", "/rules", zone="Asia/Calcutta").status == 303  # Chrome's name for Asia/Kolkata.
     assert staff.post("/mod/site", "/rules", zone="../../etc/passwd").status == 422
@@ -57,7 +57,7 @@ def test_the_zone_changes_only_by_a_valid_choice(staff: Visitor) -> None:
     assert "A day begins at midnight in Asia/Seoul." in staff.get(today).text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_the_set_up_form_stores_the_zone(guest: Visitor) -> None:
     guest.get(str(set_up.new_link()))
     assert guest.post("/setup", name="olga", password=PASSWORD, zone="Europe/London").status == 303

@@ -47,7 +47,7 @@ def test_only_the_newest_list_has_own_posts_on_top(minji: Any, services: BoardSe
     assert titles_on(minji.get("/b/free?sort=active")) == ["먼저 있던 글"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_new_post_is_on_top_of_its_list_and_marked(minji: Any, guest: Any, services: BoardServices) -> None:
     services.article(title="먼저 있던 글")
     services.hold()
@@ -78,7 +78,7 @@ def test_delayed_post_gets_an_explanation_after_a_few_seconds(
     assert "글이 저장되었습니다. 다른 사람에게는 조금 늦게" in minji.get("/b/free").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_post_that_staff_hid_or_moved_is_not_marked_as_pending(
     minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -91,7 +91,7 @@ def test_post_that_staff_hid_or_moved_is_not_marked_as_pending(
         assert set(titles_on(page)) == set(titles) and "반영 중" not in page.text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_an_edit_is_visible_at_once(minji: Any, guest: Any, services: BoardServices) -> None:
     path = write(minji, "처음 제목")
     services.hold()

@@ -86,7 +86,7 @@ def test_a_route_without_a_rule_is_not_served(guest: Visitor, monkeypatch: pytes
     assert guest.get("/rules").status == 500
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_route_enforces_its_rule(join: Join, guest: Visitor, reading: Reading) -> None:
     member, suspended = join("mina"), join("spammer")
     standing.suspend(User.objects.get(name="spammer"), by=None, reason="spam")
@@ -101,7 +101,7 @@ def test_every_route_enforces_its_rule(join: Join, guest: Visitor, reading: Read
     assert guest.get("/robots.txt").html == "User-agent: *\nDisallow: /\n"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_guest_is_led_to_log_in_and_back(join: Join, guest: Visitor, reading: Reading, post_id: str) -> None:
     join("mina")
     path, log_in = f"/a/{post_id}", f"/login?next=%2Fa%2F{post_id}"
@@ -122,7 +122,7 @@ def test_form_with_login_fields_is_authorized_as_that_member(join: Join, guest: 
     assert guest.post("/b/free/new", "/login", **fields).status == 303
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_caches_keep_audiences_and_revisions_apart(
     join: Join, guest: Visitor, reading: Reading, post_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -153,7 +153,7 @@ def test_only_staff_can_read_while_the_policy_is_unknown(join: Join, guest: Visi
     assert "the minutes" in join("olga", is_staff=True).get("/").text
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_staff_make_a_board_private_and_it_is_marked(join: Join, services: BoardServices, post_id: str) -> None:
     staff = join("olga", is_staff=True, language="en")
     assert staff.post("/mod/boards/free", name_en="Board", reading="nobody").status == 422

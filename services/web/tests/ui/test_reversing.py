@@ -34,7 +34,7 @@ def test_every_pattern_has_its_own_name_and_the_path_that_django_gives() -> None
         assert resolve(cached_reverse(name, *arguments)).view_name == name
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_every_url_tag_names_a_pattern_and_has_its_arguments() -> None:
     """Also in the branches of templates that no other test renders."""
     paths = Path(board_web.__file__).parent.glob("*/templates/*/*.html")

@@ -32,7 +32,7 @@ def has_token(page: Page) -> bool:
     return "csrfmiddlewaretoken" in page.html or settings.CSRF_COOKIE_NAME in page.response.cookies
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("is_logged_in", [True, False])
 def test_response_to_a_cross_site_form_has_neither_a_token_nor_its_text(
     join: Callable[..., Visitor], guest: Visitor, services: BoardServices, is_logged_in: bool
@@ -55,7 +55,7 @@ def test_error_page_of_a_csrf_exempt_view_has_no_token(guest: Visitor, monkeypat
     assert (page.status, has_token(page)) == (500, False)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("headers", OWN)
 def test_an_expired_form_of_the_board_is_sent_again_with_one_click(
     join: Callable[..., Visitor], services: BoardServices, headers: dict[str, str]

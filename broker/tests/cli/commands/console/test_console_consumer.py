@@ -41,7 +41,7 @@ def test_consumer_exits_after_its_timeout_or_max_messages(run: Run, topic: str) 
     assert run("console-consumer", "--topic", topic, "--max-messages", "0").err == "Processed a total of 0 messages\n"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -183,7 +183,7 @@ def start(bootstrap: str, topic: str) -> Callable[..., "subprocess.Popen[bytes]"
     return start_consumer
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("number", SIGNALS)
 def test_signal_ends_the_consumer_after_committing_its_offsets(
     run: Run, topic: str, fresh: Fresh, start: Callable[..., "subprocess.Popen[bytes]"], number: signal.Signals
@@ -201,7 +201,7 @@ def test_signal_ends_the_consumer_after_committing_its_offsets(
     assert "has no active members" in described.err
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_consumer_reads_each_record_once_across_a_broker_kill_and_restart(run: Run) -> None:
     with BrokerProcess() as broker:
         produce = ("console-producer", "--topic", "t")
@@ -220,7 +220,7 @@ def test_consumer_reads_each_record_once_across_a_broker_kill_and_restart(run: R
         assert described.lines[1].split()[3:6] == ["3", "3", "0"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_consumer_exits_when_its_output_is_closed(run: Run, topic: str, start: Callable[..., "subprocess.Popen[bytes]"]) -> None:
     with start() as process:
         assert process.stdout is not None
@@ -232,7 +232,7 @@ def test_consumer_exits_when_its_output_is_closed(run: Run, topic: str, start: C
         assert process.stderr.read().splitlines()[-1].startswith(b"Processed a total of ")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("command", ["topics --list", "get-offsets", "consumer-groups --list --state"])
 def test_other_commands_also_exit_silently_on_a_broken_pipe(bootstrap: str, topic: str, command: str) -> None:
     """As in `tinykraft topics --list | head -1`, with a reader that is gone already."""

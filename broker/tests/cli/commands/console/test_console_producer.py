@@ -133,7 +133,7 @@ def test_rejected_records_are_reported_with_exit_status_1(run: Run, make_topic: 
     assert consume(run, topic, 2) == ["short", "short"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_lines_are_sent_while_the_input_is_open(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
     """Lines are sent after linger.ms, not only at the end of the input."""
     topic = make_topic()
@@ -148,7 +148,7 @@ def test_lines_are_sent_while_the_input_is_open(bootstrap: str, run: Run, make_t
         assert process.wait(30) == 0
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows cannot look into a pipe while a read waits for it")
 def test_signal_flushes_the_lines_already_read(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
@@ -172,7 +172,7 @@ def test_signal_flushes_the_lines_already_read(bootstrap: str, run: Run, make_to
     assert run("get-offsets", "--topic", topic).lines == [f"{topic}:0:1"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_ctrl_c_ends_the_wait_for_input(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
     command = [sys.executable, "-m", "tinykraft.cli.main", "console-producer", "--bootstrap-server", bootstrap, "--topic", topic]
@@ -229,7 +229,7 @@ def test_unknown_topic_fails_without_auto_creation(run: Run, fresh: Fresh, monke
     assert f"topic '{name}' does not exist; tinykraft topics --create --topic {name} creates it" in found.err
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_producer_reports_undelivered_records_and_exits_when_the_broker_stops(run: Run) -> None:
     broker = BrokerThread()
     reading, writing = os.pipe()

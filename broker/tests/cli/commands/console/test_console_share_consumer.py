@@ -21,7 +21,7 @@ def work(run: Run, make_topic: MakeTopic, fresh: Fresh) -> Work:
     return lambda count, *more: run("console-share-consumer", *named, "--max-messages", str(count), *more)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_only_a_released_record_is_delivered_again(work: Work) -> None:
     assert work(1, "--release").lines == ["Delivery:1 0"]
     assert work(1, "--reject").lines == ["Delivery:2 0"]
@@ -29,7 +29,7 @@ def test_only_a_released_record_is_delivered_again(work: Work) -> None:
     assert work(1, "--timeout-ms", "500").lines == []
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_record_that_cannot_be_printed_is_not_accepted(work: Work) -> None:
     done = work(1, "--formatter-property", "value.deserializer=LongDeserializer")
     assert done.status == 1 and done.err.endswith("at offset 0: expected 8 bytes, got 1\n")

@@ -33,7 +33,7 @@ def test_throughput_limits_the_rate_and_intervals_are_reported(run: Run, make_to
     assert intervals and all(line.endswith("ms max latency.") for line in intervals)
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_a_new_producer_aborts_the_open_transaction_and_commits_its_own(
     run: Run, make_topic: MakeTopic, cluster: Cluster, fresh: Fresh
 ) -> None:
@@ -47,7 +47,7 @@ def test_a_new_producer_aborts_the_open_transaction_and_commits_its_own(
     assert read(run, topic, 4, "read_uncommitted") == ["uncommitted", "0", "1", "2"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_undelivered_records_are_not_counted_and_abort_a_transaction(run: Run, make_topic: MakeTopic) -> None:
     topic, too_large = make_topic(1, "--config", "max.message.bytes=100"), "--num-records 1 --record-size 200 --throughput -1"
     done = send(run, topic, too_large)

@@ -80,7 +80,7 @@ def test_group_default_outside_apache_kafkas_bounds_is_reported(run: Run, tmp_pa
 
 # The validating handler is commented out, set for all listeners, or set for this listener. Only the last counts.
 @pytest.mark.parametrize(("prefix", "status"), [("#", 1), ("", 1), ("listener.name.plaintext.oauthbearer.", 0)])
-@pytest.mark.full
+@pytest.mark.ci
 def test_listener_that_would_accept_unsigned_tokens_on_apache_kafka_is_reported(
     run: Run, tmp_path: Path, prefix: str, status: int
 ) -> None:
@@ -136,7 +136,7 @@ def test_topic_that_rejects_writes_during_a_restart_is_reported(minimum: str) ->
     ],
     ids=["broker", "controller"],
 )
-@pytest.mark.full
+@pytest.mark.ci
 def test_config_of_a_single_role_node_passes_in_both_directions(run: Run, tmp_path: Path, role: str, quorum: str) -> None:
     file = tmp_path / "server.properties"
     file.write_text(
@@ -154,7 +154,7 @@ def test_lagging_controllers_are_reported() -> None:
     assert [text.partition(" is behind")[0] for text in found] == ["controller 3", "controller 4"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_separate_controllers_move_too_and_must_run(capsys: pytest.CaptureFixture[str]) -> None:
     with Cluster(1, controllers=3) as cluster:
 

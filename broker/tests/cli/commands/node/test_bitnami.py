@@ -79,7 +79,7 @@ def test_a_listener_named_sasl_ssl_keeps_its_underscore(load: Load) -> None:
     assert tls_settings(config, "SASL_SSL")["ssl.client.auth"] == "required"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_clients_log_in_with_plain_and_with_scram(monkeypatch: pytest.MonkeyPatch) -> None:
     def log_in(mechanism: str, password: str) -> None:
         login = {"sasl.mechanism": mechanism, "sasl.username": "bob", "sasl.password": password}

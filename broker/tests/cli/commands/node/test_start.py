@@ -86,7 +86,7 @@ def test_log_level_variable_wins_over_its_alias(monkeypatch: pytest.MonkeyPatch)
     assert _log_level() == "DEBUG"
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_variables_of_other_programs_give_a_warning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "kafka:9092")
     with subprocess.Popen(start_command(tmp_path, "127.0.0.1:0"), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
@@ -96,7 +96,7 @@ def test_variables_of_other_programs_give_a_warning(tmp_path: Path, monkeypatch:
         assert b"KAFKA_BOOTSTRAP_SERVERS is ignored" in process.communicate(timeout=60)[1]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_port_in_use_is_reported_with_a_fix(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
@@ -109,7 +109,7 @@ def test_port_in_use_is_reported_with_a_fix(tmp_path: Path) -> None:
     assert "Traceback" not in done.stderr
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_settings_without_effect_give_a_warning(tmp_path: Path) -> None:
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--override", "num.io.threads=16"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
@@ -119,7 +119,7 @@ def test_settings_without_effect_give_a_warning(tmp_path: Path) -> None:
         assert b"no effect: num.io.threads (one event loop does the work)" in process.communicate(timeout=60)[1]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.parametrize("number", SIGNALS)
 def test_broker_prints_a_ready_line_and_stops_on_a_signal(tmp_path: Path, number: signal.Signals) -> None:
     command = start_command(tmp_path, "127.0.0.1:0")
@@ -132,7 +132,7 @@ def test_broker_prints_a_ready_line_and_stops_on_a_signal(tmp_path: Path, number
         assert process.returncode == 0
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_metrics_are_served_at_the_given_address(tmp_path: Path) -> None:
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--metrics", "127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **OWN_CONSOLE) as process:
@@ -162,7 +162,7 @@ def test_invalid_metrics_address_gives_a_one_line_error(
     assert capsys.readouterr().err.startswith(f"tinykraft start: TINYKRAFT_METRICS={text} is not allowed")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_failed_start_closes_the_metrics_listener(tmp_path: Path) -> None:
     # The broker refuses to start in a directory that holds somebody else's files.
     (tmp_path / "notes.txt").write_text("mine")
@@ -174,7 +174,7 @@ def test_failed_start_closes_the_metrics_listener(tmp_path: Path) -> None:
     assert "ResourceWarning" not in done.stderr
 
 
-@pytest.mark.full
+@pytest.mark.ci
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows has its own words for this error")
 def test_metrics_address_in_use_is_reported(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:

@@ -31,7 +31,7 @@ def finalized(run: Run, server: str) -> dict[str, str]:
     return {line.split()[1]: line.split()[7] for line in run("features", "describe", server=server).lines}
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
     def result(*arguments: str) -> tuple[int, list[str], str]:
         found = run("features", *arguments, server=older)

@@ -78,7 +78,7 @@ def test_acls_fail_on_a_broker_without_an_authorizer(run: Run) -> None:
     assert "ACLs need authorizer.class.name" in found.err
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_denied_commands_exit_with_an_authorization_error(guarded: Run) -> None:
     # Everything is allowed on a resource without ACLs. The ACL below limits the topic and the group "closed" to Describe.
     assert guarded("topics", "--create", "--topic", "closed").status == 0

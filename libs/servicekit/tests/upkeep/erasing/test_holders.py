@@ -18,7 +18,7 @@ from servicekit.upkeep.erasing import holders, postgresql
 from servicekit.upkeep.erasing.waiting import NotErased
 from waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 SECRET = "call me at 010-5555-0123"
 
 

@@ -85,7 +85,7 @@ def texts(path: Path) -> list[tuple[int, str]]:
         return database.execute("SELECT id, text FROM post ORDER BY id").fetchall()
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_scrub_erases_leftover_texts_while_another_process_writes(
     path: Path, gone: set[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -113,7 +113,7 @@ def test_a_long_reader_is_waited_for_and_named(
 
 
 @pytest.mark.parametrize("settings", ["PRAGMA auto_vacuum=FULL; PRAGMA journal_mode=WAL", "PRAGMA journal_mode=DELETE"])
-@pytest.mark.full
+@pytest.mark.ci
 def test_database_without_wal_or_with_auto_vacuum_is_rejected(path: Path, settings: str) -> None:
     with closing(sqlite3.connect(path)) as database:
         database.executescript(f"{settings}; CREATE TABLE post (text)")
