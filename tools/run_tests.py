@@ -1,8 +1,8 @@
 """`./board test`: runs each test suite of a tier (quick, ci, full or soak) as a separate pytest process, and sums up the results.
 
 CPU-bound suites run first, then those that wait for real processes and clocks, several of one kind at a time. They share no port
-(`tinykraft.testing.ports`), directory or database. In the ci and full tiers, the simulation runs beside them all at the lowest
-priority. No test is retried.
+(`tinykraft.testing.ports`), directory or database. In the ci and full tiers, the suites on a virtual clock run beside them all at
+the lowest priority. No test is retried.
 
 A suite without a directory or without tests fails. With BOARD_REQUIRE_ALL=1 (set by .ci/run), so does every skipped test. See
 `suites` for the list of suites, `tiers` for the selection of tests, `reports` for the summary, and `soak_results` for resuming a
@@ -53,7 +53,8 @@ LOWEST_PRIORITY = 19
 POLL_SECONDS = 0.1
 # The interval between progress lines when the output is not a terminal.
 PROGRESS_SECONDS = 9
-# How many real-time suites run at once. They mostly wait: four keep two cores busy, or three if two run whole systems.
+# How many real-time suites run at once. They mostly wait, so four keep two cores busy. From the full tier on, three do so if two
+# of them run whole systems.
 LANES, LANES_OF_SYSTEMS = 4, 3
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
@@ -196,7 +197,7 @@ def lanes(suites: list[Suite], plan: Plan) -> int:
         return 1
     if suites[0].cpu_bound:
         return max(2, os.cpu_count() or 1)
-    return LANES_OF_SYSTEMS if plan.tier != QUICK and sum(suite.tier != QUICK for suite in suites) > 1 else LANES
+    return LANES_OF_SYSTEMS if plan.tier in (FULL, SOAK) and sum(suite.tier != QUICK for suite in suites) > 1 else LANES
 
 
 def has_ended(run: Run, plan: Plan) -> bool:

@@ -101,7 +101,7 @@ SUITES = (
         without=SIMULATION_IN_REAL_TIME,
         background=True,
     ),
-    Suite("broker", "unit", "broker/tests", cpu_bound=True, without=BROKER_IN_REAL_TIME),
+    Suite("broker", "unit", "broker/tests", cpu_bound=True, without=BROKER_IN_REAL_TIME, background=True),
     Suite("simulation.real-time", "simulation", "simulation/tests", cpu_bound=True, only=SIMULATION_IN_REAL_TIME),
     Suite("tidy", "unit", "tests/tidy", cpu_bound=True, without=STYLE_RULES),
     Suite("playground", "unit", "playground/tests", cpu_bound=True),
@@ -111,8 +111,8 @@ SUITES = (
     # The benchmarks import the browser driver, which the quick tier does not install.
     Suite("bench", "unit", "bench/tests", FULL, cpu_bound=True),
     Suite("system", "system", "tests/system", SOAK, parallel=True, alone=True),
-    Suite("crash", "crash", "tests/crash", FULL),
     Suite("e2e", "end to end", "tests/e2e", FULL, without=DRILLS),
+    Suite("crash", "crash", "tests/crash", FULL),
     Suite("browser", "end to end", "tests/browser", FULL),
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("model", "end to end", "tests/model", CI),
