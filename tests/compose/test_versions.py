@@ -1,6 +1,6 @@
 """Checks that real versions of Compose, and podman-compose, agree on docker-compose.yml. None of them needs an engine for that.
 
-`.ci/run` installs each version as VERSION/bin/docker-compose in a directory, and names that in BOARD_TEST_COMPOSE_VERSIONS.
+`.ci/run --full` installs each version as VERSION/bin/docker-compose in the directory BOARD_TEST_COMPOSE_VERSIONS.
 """
 
 import json
@@ -33,7 +33,7 @@ def resolved(version: str, mode: str) -> dict[str, Any]:
     directory = os.environ.get("BOARD_TEST_COMPOSE_VERSIONS", "")
     program = Path(directory, version, "bin/docker-compose")
     if not directory or not program.exists():
-        pytest.skip(f"Compose {version} is missing from BOARD_TEST_COMPOSE_VERSIONS; .ci/run installs it")
+        pytest.skip(f"Compose {version} is missing from BOARD_TEST_COMPOSE_VERSIONS; .ci/run --full installs it")
     command = [program, "--env-file", os.devnull, "--file", FILE, *MODES[mode], "--profile", "*", "config", "--format", "json"]
     output = subprocess.check_output(command, cwd=ROOT, env=os.environ | {"BOARD_RELOAD": "on"}, timeout=120)
     containers = json.loads(output)["services"]

@@ -96,6 +96,8 @@ def test_last_line_has_the_counts_and_test_times_are_saved(runner: types.ModuleT
     [
         ("good", "quick", "plain quick rows[sqlite]"),
         ("slow", "quick", "quick rows[sqlite]"),
+        ("good", "ci", "plain quick java rows[sqlite] rows[postgresql]"),
+        ("slow", "ci", "quick java rows[sqlite] rows[postgresql]"),
         ("slow", "full", "plain quick seeds[1] java rows[sqlite] rows[postgresql]"),
         ("slow", "soak", "plain quick seeds[1] seeds[2] java rows[sqlite] rows[postgresql]"),
     ],
@@ -107,6 +109,15 @@ def test_tier_includes_its_own_tests_and_those_of_earlier_tiers(
     assert runner.main([f"--{tier}", suite]) == 0
     ran = runner.reports.read(runner.SUITES[0], runner.ROOT / f"dist/tests/{suite}.xml").times
     assert {name.partition("::test_")[2] for name in ran} == set(names.split())
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("suite", ["good", "slow"])
+def test_mark_ci_moves_a_test_of_any_suite_to_that_tier(runner, capsys, suite):
+    (runner.ROOT / suite / f"test_{suite}.py").write_text("import pytest\n@pytest.mark.ci\ndef test_one(): pass\n")
+    for tier, passed in {"quick": 0, "ci": 1, "full": 1}.items():
+        runner.main([f"--{tier}", suite])
+        assert capsys.readouterr().out.splitlines()[-1] == f"{passed} passed, 0 failed"
 
 
 @pytest.mark.full
@@ -314,6 +325,14 @@ def test_cpu_bound_suites_never_run_beside_suites_that_wait(runner: types.Module
     assert not runner.may_begin(waits, [system, system, waits], runner.parse(["--full"]))
     compose = Suite("compose", "compose", "", FULL)
     assert not runner.may_begin(compose, [waits], runner.parse(["--full"]))
+
+
+def test_ci_tier_has_four_lanes_beside_the_background_and_runs_compose_alone(runner):
+    system, behind = Suite("system", "", "", FULL), Suite("behind", "", "", cpu_bound=True, background=True)
+    plan = runner.parse(["--ci"])
+    assert runner.may_begin(system, [behind, *[system] * 3], plan)
+    assert not runner.may_begin(system, [system] * 4, plan)
+    assert not runner.may_begin(Suite("compose", "compose", "", FULL), [system], plan)
 
 
 def test_only_in_the_full_tier_does_a_background_suite_take_no_lane(runner: types.ModuleType) -> None:

@@ -42,6 +42,14 @@ def test_the_four_jobs_of_a_push_run_every_suite_once() -> None:
     assert Counter(suite for plan in plans for suite in plan.suites) == Counter(SUITES)
 
 
+def test_the_table_of_suites_to_run_names_suites_that_exist():
+    section = (ROOT / "CONTRIBUTING.md").read_text("utf-8").partition("### Which suites to run")[2].partition("###")[0]
+    cells = " ".join(line.split("|")[2] for line in section.splitlines() if line.startswith("|"))
+    words = " ".join(re.findall(r"`([^`]+)`", cells.replace("./board test", "").replace("NAME", "popular"))).split()
+    assert len(words) > 20
+    assert parse(words).pytest_options == []
+
+
 def test_actions_are_pinned_and_only_the_release_may_write() -> None:
     writers = []
     for path in sorted(ROOT.glob(".github/workflows/*.yml")):
