@@ -23,7 +23,8 @@ from waiting import wait_until
 from .dump_log import dump_log_problems
 
 pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
-OVERRIDES = {"log.cleaner.backoff.ms": "200", "offsets.topic.num.partitions": "1"}
+# The Java client's group has one member at a time, so the broker need not wait for more members when it joins.
+OVERRIDES = {"log.cleaner.backoff.ms": "200", "offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0"}
 # The smallest segments that both brokers allow.
 TOPIC_CONFIG = {
     "cleanup.policy": "compact",

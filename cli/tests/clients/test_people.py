@@ -5,10 +5,12 @@
 forum section, whose `reading` says who may read it.
 """
 
+import os
 import subprocess
 from pathlib import Path
 from types import SimpleNamespace
 
+import migrated_databases
 import pytest
 from board_cli.clients.api import Board
 from board_cli.clients.people import ensure_board, log_in, make_staff
@@ -24,8 +26,10 @@ SIGN_UP = "from board_web.accounts.services import sign_up; sign_up(name='minji'
 @pytest.mark.ci
 def test_registered_account_becomes_staff_only_on_explicit_request(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
+    migrated_databases.copy_into(layout, os.environ)
     make_keys(layout, lambda: None)
-    migrate(layout, WEB, lambda: None)
+    if not layout.database_file(WEB).exists():  # Only a run of `./board test` has migrated databases to copy.
+        migrate(layout, WEB, lambda: None)
     command = layout.manage("shell", "--command", SIGN_UP)
     subprocess.run(command, cwd=layout.service_directory(WEB), env=layout.service_env(WEB), check=True, capture_output=True)
     with pytest.raises(CliError, match="--existing"):

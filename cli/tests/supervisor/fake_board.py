@@ -3,7 +3,7 @@
 A child listens on a port of its own, notes its process id in DATA/NAME.pids, and behaves: `good`; `dies` always, before it
 listens; `refuses` a setting; `stubborn` ignores SIGTERM; `once` dies once, after it was ready. A `worker` is
 deadlocking_worker.py, which is probed for liveness several times a second. There are no keys, no migrations and no topics.
-A drill is fake_drill.py.
+A drill is fake_drill.py. The variable FAKE_BOARD_BACKOFF_SECONDS replaces the delay before the first restart of a child.
 """
 
 import os
@@ -14,7 +14,7 @@ from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.errors import CliError
 from board_cli.processes import liveness
 from board_cli.startup import feature_levels, prepare, stores
-from board_cli.supervisor import supervisor
+from board_cli.supervisor import _restarting, supervisor
 from tinykraft.testing.ports import free_ports
 
 CHILD = """
@@ -75,6 +75,8 @@ def main() -> int:
     if any(argument.endswith("=worker") for argument in sys.argv):
         liveness.PERIOD_SECONDS = supervisor.IDLE_SECONDS = 0.1
         liveness.FAILURE_THRESHOLD = 20
+    if seconds := os.environ.get("FAKE_BOARD_BACKOFF_SECONDS"):
+        _restarting.BACKOFF_FIRST_SECONDS = float(seconds)
     try:
         supervisor.Supervisor(FakeLayout(Path(sys.argv[1]), int(sys.argv[2])), say=lambda text: print(text, flush=True)).run(
             on_ready=lambda: print("ready", flush=True)

@@ -31,6 +31,12 @@ def supervised(tmp_path: Path) -> Iterator[Supervised]:
         yield supervisor
 
 
+@pytest.fixture
+def short_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Shorten the delays between restarts, for a test that depends on the number of failed starts and not on their times."""
+    monkeypatch.setenv("FAKE_BOARD_BACKOFF_SECONDS", "0.05")
+
+
 @pytest.mark.ci
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
 def test_children_start_in_order_and_a_signal_stops_all_of_them(supervised: Supervised, number: int) -> None:
@@ -82,6 +88,7 @@ def test_child_that_dies_during_startup_is_restarted(supervised: Supervised) -> 
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("short_backoff")
 def test_child_that_never_starts_fails_the_start_with_its_log_tail(supervised: Supervised) -> None:
     supervised.start("store=good", "web=dies")
     assert supervised.end() == 1
@@ -102,6 +109,7 @@ def test_child_that_rejects_a_setting_is_not_restarted(supervised: Supervised) -
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("short_backoff")
 def test_process_that_fails_after_startup_keeps_being_restarted(supervised: Supervised) -> None:
     """The rest of the board keeps running, and the cause, such as a full disk, may go away."""
     supervised.start("store=good", "web=good")

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
 from board_cli.startup import partition_recovery, partitions, prepare
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, TOPICS
@@ -91,6 +92,9 @@ def board(database: Any, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iter
     monkeypatch.setattr(partitioning, "TIMEOUT_SECONDS", 30)
     monkeypatch.setattr(refusals, "TOPIC_RETRY_SECONDS", 0)
     monkeypatch.setattr(prepare, "dead_letter_topics", list)
+    # A start reads the history up to its end, which the client reports only after an empty Fetch has waited this long.
+    for_consumer, short_wait = kafka_clients.for_consumer, {"fetch.wait.max.ms": 10}
+    monkeypatch.setattr(kafka_clients, "for_consumer", lambda servers, own: for_consumer(servers, own) | short_wait)
     with BrokerThread() as broker:
         settings.KAFKA_BOOTSTRAP_SERVERS = broker.bootstrap_servers
         yield Board(broker.bootstrap_servers, monkeypatch)

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 from django.core.management import CommandError, call_command
 from django.db import connection
 from django.test import Client
@@ -35,6 +35,18 @@ Publish = Callable[..., None]
 @pytest.fixture(autouse=True)
 def _broker(bootstrap_servers: str, settings) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
+
+
+@pytest.fixture
+def prompt_assignment(bootstrap_servers: str) -> None:
+    """Let the broker assign partitions at every join, as a board's own broker does.
+
+    By default, a consumer that joins again within a second gets its partitions only with its next heartbeat, 5 s later.
+    """
+    entry = ConfigEntry("consumer.assignment.interval.ms", "0", incremental_operation=AlterConfigOpType.SET)
+    group = ConfigResource(ResourceType.GROUP, consumers.group.name, incremental_configs=[entry])
+    admin = AdminClient({"bootstrap.servers": bootstrap_servers})
+    admin.incremental_alter_configs([group])[group].result(30)
 
 
 @contextmanager
@@ -98,6 +110,7 @@ def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index
     assert index.found("부산") == [article.article_id]
 
 
+@pytest.mark.usefixtures("prompt_assignment")
 @pytest.mark.parametrize("how", ["of another log", "newer than the log", "older than a cut"])
 @either_database
 def test_index_that_does_not_match_the_log_is_rebuilt(index: Index, publish: Publish, bootstrap_servers: str, how: str) -> None:
