@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 from board_events.catalog import CATALOG
-from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka import ConsumerGroupTopicPartitions, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 from peers.valkey import ValkeyServer, valkey
 from servicekit.consuming.positions import DependencyDown, Step
 from servicekit.consuming.runner import GroupConsumer
@@ -80,12 +80,8 @@ class Kafka:
 
     def ends(self, topic: str) -> dict[tuple[str, int], int]:
         """The log end offsets of a topic of three partitions."""
-        consumer = Consumer({"bootstrap.servers": self.bootstrap_servers, "group.id": "reader"})
-        try:
-            partitions = [TopicPartition(topic, number) for number in range(3)]
-            return {(topic, p.partition): consumer.get_watermark_offsets(p, timeout=30)[1] for p in partitions}
-        finally:
-            consumer.close()
+        answers = self.admin.list_offsets({TopicPartition(topic, number): OffsetSpec.latest() for number in range(3)})
+        return {(topic, p.partition): answer.result(30).offset for p, answer in answers.items()}
 
     def committed(self, group: str) -> dict[tuple[str, int], int]:
         """Return a group's committed offsets."""
@@ -106,10 +102,15 @@ class Kafka:
 
 
 @pytest.fixture(scope="session")
-def kafka() -> Iterator[Kafka]:
+def quick_groups() -> dict[str, str]:
+    """Settings for a broker whose group members need not wait seconds for the heartbeat that brings their partitions."""
+    return {"group.consumer.heartbeat.interval.ms": "200", "group.consumer.assignment.interval.ms": "0"}
+
+
+@pytest.fixture(scope="session")
+def kafka(quick_groups: dict[str, str]) -> Iterator[Kafka]:
     """A wrapper of the real broker that the tests share."""
-    quick = {"group.consumer.heartbeat.interval.ms": "200", "group.consumer.assignment.interval.ms": "0"}
-    with BrokerThread({"auto.create.topics.enable": "false", **quick}) as broker:
+    with BrokerThread({"auto.create.topics.enable": "false", **quick_groups}) as broker:
         yield Kafka(broker.bootstrap_servers)
 
 
@@ -164,6 +165,16 @@ def diary(store: ProjectionStore) -> Diary:
 def diary_in(name: str) -> Callable[[ValkeyServer], Diary]:
     """Create a recording projection in a Valkey server that the test has started itself."""
     return lambda server: Diary(ProjectionStore(connect(server.url), name))
+
+
+@pytest.fixture
+def prompt_commits(settings) -> None:
+    """Shorten the commit interval for a test that waits for the offsets of a running consumer.
+
+    Request it with `usefixtures`, so that it precedes `consumer`. A test of the commit at a revocation or a shutdown must not
+    use it, because the periodic commit would hide that the other is missing.
+    """
+    settings.KAFKA_COMMIT_INTERVAL_MS = 50
 
 
 @pytest.fixture

@@ -84,10 +84,10 @@ def test_topic_recreated_under_a_running_worker_is_read_from_its_beginning(shop:
 
 
 @pytest.mark.ci
-def test_topic_on_another_cluster_is_read_from_its_beginning(shop: Shop, kafka_at, running) -> None:
+def test_topic_on_another_cluster_is_read_from_its_beginning(shop: Shop, kafka_at, quick_groups, running) -> None:
     with running(shop.consumer()):
         shop.wait_for(*range(5))
-    with BrokerThread() as other:
+    with BrokerThread(quick_groups) as other:
         shop.kafka = kafka_at(other.bootstrap_servers)
         shop.create()
         shop.send(range(5, 13))

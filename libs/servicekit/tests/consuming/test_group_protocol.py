@@ -35,6 +35,7 @@ def assert_consumes_with(kafka: Any, name: str, diary: Any, expected: ConsumerGr
     wait_until(lambda: diary.taken(name) == sum(ends.values()) and kafka.committed(name) == ends, "effects and offsets")
 
 
+@pytest.mark.usefixtures("prompt_commits")
 def test_group_keeps_its_offsets_when_it_switches_from_the_classic_protocol(
     kafka, topic, name, diary, running, settings: Any, tmp_path: Path
 ) -> None:
@@ -49,18 +50,21 @@ def test_group_keeps_its_offsets_when_it_switches_from_the_classic_protocol(
         assert_consumes_with(kafka, name, diary, CONSUMER)
 
 
+@pytest.mark.usefixtures("prompt_commits")
 def test_project_without_the_setting_uses_the_classic_protocol(kafka, topic, name, diary, running, settings: Any) -> None:
     del settings.KAFKA_PREFERS_CONSUMER_PROTOCOL
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
         assert_consumes_with(kafka, name, diary, CLASSIC)
 
 
+@pytest.mark.usefixtures("prompt_commits")
 def test_classic_only_setting_selects_the_classic_protocol(kafka, topic, name, diary, running) -> None:
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"session.timeout.ms": 45_000})):
         assert_consumes_with(kafka, name, diary, CLASSIC)
 
 
 @pytest.mark.parametrize(("first", "expected"), [(False, CLASSIC), (None, CONSUMER)], ids=["not offered", "no answer"])
+@pytest.mark.usefixtures("prompt_commits")
 def test_only_a_cluster_that_did_not_respond_is_asked_again_about_kip848(
     kafka, topic, name, diary, consumer, running, monkeypatch: pytest.MonkeyPatch, first: bool | None, expected: ConsumerGroupType
 ) -> None:
@@ -71,6 +75,7 @@ def test_only_a_cluster_that_did_not_respond_is_asked_again_about_kip848(
         assert_consumes_with(kafka, name, diary, expected)
 
 
+@pytest.mark.usefixtures("prompt_commits")
 def test_consumer_falls_back_to_classic_after_two_rejections_by_the_brokers(
     kafka_at, name, diary, running, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -90,6 +95,7 @@ def test_consumer_falls_back_to_classic_after_two_rejections_by_the_brokers(
     assert choices() == ["consumer", "classic"] * 2
 
 
+@pytest.mark.usefixtures("prompt_commits")
 def test_missing_topic_is_logged_and_consumed_once_it_exists(
     kafka, name, diary, running, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -18,6 +18,7 @@ from waiting import wait_until
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("prompt_commits")
 def test_consumer_rebuild_and_reader_all_reach_the_end_behind_transaction_markers(
     kafka, topic, name, diary, store, running
 ) -> None:

@@ -40,7 +40,10 @@ def send(kafka, topic, diary):
     wait_until(lambda: diary.has_all([event]), f"the event on {topic}")
 
 
-def test_missing_topic_does_not_block_others_and_is_read_once_it_exists(kafka, topic, diary, consumer_of, running, caplog):
+def test_missing_topic_does_not_block_others_and_is_read_once_it_exists(
+    kafka, topic, diary, consumer_of, running, caplog, monkeypatch
+):
+    monkeypatch.setattr(missing_topics, "INTERVAL_SECONDS", 0.1)  # The consumer looks for the missing topic this often.
     late = f"{topic}-late"
     consumer = consumer_of(kafka, topic, late, creates=True)
     with running(consumer):

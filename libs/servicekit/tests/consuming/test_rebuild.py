@@ -149,6 +149,7 @@ def test_an_empty_log_gives_an_empty_projection(kafka, topic, diary, store) -> N
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("prompt_commits")
 def test_rebuild_leaves_out_and_reports_the_records_that_were_dead_letters(kafka, topic, name, diary, store, running) -> None:
     """A record of another key, and an event whose effect fails: both projections are the same, and the rebuild names them."""
     history = History("100")

@@ -23,6 +23,7 @@ from waiting import wait_until
 @pytest.mark.ci
 # `cut` is the offset below which the log is deleted, and `expected` has the offsets of the records that are applied.
 @pytest.mark.parametrize(("skips", "cut", "expected"), [(True, 0, [0, 3]), (True, 1, [1, 2, 3, 4]), (False, 0, [0, 1, 2, 3, 4])])
+@pytest.mark.usefixtures("prompt_commits")
 def test_redundant_records_are_skipped_only_if_enabled_and_the_log_is_not_truncated(
     kafka, topic, name, diary, running, settings, skips, cut, expected
 ) -> None:
@@ -30,6 +31,7 @@ def test_redundant_records_are_skipped_only_if_enabled_and_the_log_is_not_trunca
     events, applied = posts(5)[:5], []
     diary.before = lambda event: applied.append(event.id)
     producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "enable.idempotence": True})
+    producer.list_topics(topic, timeout=30)  # Otherwise a new producer may look for the topic only after a second.
     for offset, event in enumerate(events):
         # The records 1, 2 and 4 are marked as redundant while the log starts at offset 0.
         producer.produce(topic, encode(event), event.subject, 0, headers=[(HEADER, "0")] if offset in (1, 2, 4) else [])

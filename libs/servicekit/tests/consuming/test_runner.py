@@ -80,6 +80,7 @@ def test_committed_offset_is_reset_at_once_for_an_empty_projection(kafka, topic,
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("prompt_commits")
 def test_committed_offset_is_never_ahead_of_the_projection(kafka, topic, name, diary, consumer, running) -> None:
     """The offsets are checked continuously while records flow and a second consumer joins and leaves."""
     events = posts(40)
@@ -151,6 +152,7 @@ def test_revoked_partitions_are_committed_before_the_next_owner_gets_them(
             "group.id": name,
             "partition.assignment.strategy": "cooperative-sticky",
             "enable.auto.commit": False,
+            "heartbeat.interval.ms": 100,  # It learns from a heartbeat that a partition has become free.
         }
     )
     try:
@@ -209,6 +211,7 @@ def bad_bodies() -> Iterator[tuple[str, bytes | None]]:
 
 @pytest.mark.ci
 @pytest.mark.parametrize(("what", "value"), list(bad_bodies()))
+@pytest.mark.usefixtures("prompt_commits")
 def test_invalid_record_becomes_a_dead_letter_and_consuming_continues(
     kafka, topic, name, diary, consumer, running, what, value
 ) -> None:
@@ -224,6 +227,7 @@ def test_invalid_record_becomes_a_dead_letter_and_consuming_continues(
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("prompt_commits")
 def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consumer, running) -> None:
     good = History("100").create()
     unknown = {**json.loads(encode(good)), "type": "article.pinned", "data": {"anything": 1}}
@@ -238,6 +242,7 @@ def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consu
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("prompt_commits")
 def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, name, diary, consumer, running) -> None:
     """Its data is not validated, and any number of such records may come in a row."""
     diary.types = {"article.created"}
@@ -301,6 +306,7 @@ def test_event_that_always_fails_becomes_a_dead_letter_after_its_retries(kafka, 
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("prompt_commits")
 def test_dead_letter_is_acknowledged_before_the_offset_is_committed(
     kafka, name, store, diary, running, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -28,6 +28,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.ci
 
 
+@pytest.mark.usefixtures("prompt_commits")
 def test_consumer_pauses_and_stays_in_its_group_while_valkey_is_down(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
 ) -> None:
@@ -113,6 +114,7 @@ def test_consumer_does_not_join_its_group_while_valkey_is_down(
         wait_until(lambda: diary.has_all(events), "the effects")
 
 
+@pytest.mark.usefixtures("prompt_commits")
 def test_valkey_killed_under_load_neither_loses_nor_repeats_an_event(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
 ) -> None:
@@ -131,6 +133,7 @@ def test_valkey_killed_under_load_neither_loses_nor_repeats_an_event(
 
 
 @pytest.mark.parametrize("under_load", [True, False])
+@pytest.mark.usefixtures("prompt_commits")
 def test_flushed_projection_is_rebuilt_automatically(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running, under_load: bool
 ) -> None:
@@ -309,8 +312,9 @@ def test_flushed_projection_is_not_reported_complete_before_it_has_caught_up(
     assert early == []
 
 
-def test_partition_ends_keep_being_recorded_under_steady_traffic(kafka, topic, diary, consumer, running) -> None:
+def test_partition_ends_keep_being_recorded_under_steady_traffic(kafka, topic, diary, consumer, running, monkeypatch) -> None:
     """While each fetch returns a record, librdkafka never reports the end of the partition."""
+    monkeypatch.setattr("servicekit.consuming.progress.CHECK_SECONDS", 0.25)  # The test counts reports, not seconds.
     history, is_over = History("100"), threading.Event()
 
     def write() -> None:
@@ -332,6 +336,7 @@ def test_partition_ends_keep_being_recorded_under_steady_traffic(kafka, topic, d
 
             wait_until(lambda: marks() > 4, "marks that go on")
             (busy,) = [p for p, offset in diary.store.positions(list(kafka.ends(topic))).items() if offset]
+            wait_until(lambda: busy in diary.store.read("article", []).ends_ms, "a mark of the busy partition")
             before = diary.store.read("article", []).ends_ms[busy]
             wait_until(lambda: diary.store.read("article", []).ends_ms[busy] > before, "a newer mark of the busy partition")
         finally:
