@@ -71,7 +71,10 @@ def kafkas_tool(as_admin: tuple[str, ...], kafka_jars: str) -> Command:
 def delivery_error(producer: Producer, topic: str) -> int:
     """Produce one record and return the error code of its delivery, or 0."""
     errors: list[Any] = []
-    producer.produce(topic, b"v", on_delivery=lambda error, message: errors.append(error))
+    try:
+        producer.produce(topic, b"v", on_delivery=lambda error, message: errors.append(error))
+    except KafkaException as refusal:  # librdkafka raises at once if the topic's metadata has already arrived with the error.
+        return refusal.args[0].code()
     assert producer.flush(WAIT_S) == 0
     return errors[0].code() if errors[0] else 0
 
