@@ -22,7 +22,7 @@ from playwright.sync_api import FilePayload, Locator, Page, expect
 from running_board import EmbeddedBoard
 from waiting import wait_until
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 
 
 @dataclass
@@ -142,6 +142,7 @@ def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor:
     assert stored_texts(writer.page) == ["copy", "copy", "original", "original"]
 
 
+@pytest.mark.ci
 def test_restoring_a_draft_never_selects_a_board_with_more_readers(visitor: NewVisitor, club: Club) -> None:
     writer = club.staff(visitor())
     # Whichever of the two boards the draft is from, the staff's board ends up selected. A notice says if the selection changed.
@@ -185,6 +186,7 @@ def test_draft_warns_when_its_board_has_gained_more_readers(visitor: NewVisitor,
     expect_form(form_tab, "", "secret")
 
 
+@pytest.mark.ci
 def test_draft_is_not_offered_to_the_next_account_in_the_same_browser(visitor: NewVisitor) -> None:
     first, second = visitor(), visitor()
     first.join()

@@ -20,7 +20,7 @@ from browser.visitor import Visitor
 from playwright.sync_api import Locator, Page, expect
 from running_board import EmbeddedBoard
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 BYTES_MAX, REQUESTS_MAX = 45_000, 5
 # Records layout shifts that no user input caused. The event log is exempt, because its lines move down for new ones.
 SHIFTS = """new PerformanceObserver((list) => {
@@ -41,6 +41,7 @@ def leader(page: Page) -> int:
     return found[0]
 
 
+@pytest.mark.ci
 def test_map_shows_the_new_leader_after_a_kill_without_layout_shifts(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     page = visitor().open("/console")
     page.evaluate(SHIFTS)

@@ -8,7 +8,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from playwright.sync_api import expect
 from waiting import wait_until
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 TOPIC, GROUP = "my-orders", "my team/billing"
 CHART = "Chart.getChart('chart')"
 
@@ -36,6 +36,7 @@ def produce(config, count):
     assert producer.flush(60) == 0
 
 
+@pytest.mark.ci
 def test_own_group_appears_and_its_lag_is_drawn_and_explained(config, visitor):
     """The fixtures end in reverse order, so the page is closed before its group is deleted."""
     page = visitor(language="en").open("/console")

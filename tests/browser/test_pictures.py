@@ -21,7 +21,7 @@ from playwright.sync_api import FilePayload, Route, expect
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 # The board to post on. Other tests measure the download size of the newest post on "free", so that must have no pictures.
 BOARD = "show"
 # Padded like a phone's motion photo, so that it exceeds the size limit of all other requests.
@@ -45,6 +45,7 @@ def assert_picture_shown(user: Visitor, board: EmbeddedBoard, alt: str, ratio: f
     assert shows_scene(image) and not image.getexif()
 
 
+@pytest.mark.ci
 def test_photo_is_uploaded_by_chooser_paste_and_drop(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     user = visitor(width=360)
     user.join()

@@ -17,7 +17,7 @@ from peers.minio import Minio, minio_fixture  # noqa: F401
 from photos import opened, shows_scene
 from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard, embedded_board
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # The first test also starts the board.
+pytestmark = pytest.mark.timeout(600)  # The first test also starts the board.
 PICTURE = re.compile(r"/pictures/[\w.-]+")
 HIDDEN_WORD = "quokka5512"
 VOTER = AUTHOR + 2

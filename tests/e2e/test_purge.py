@@ -163,7 +163,6 @@ def own_settings(board: EmbeddedBoard) -> set[str]:
     return {name for future in futures.values() for name, entry in future.result().items() if entry.source == SET_ON_THE_TOPIC}
 
 
-@pytest.mark.ci
 def test_purge_erases_deleted_texts_from_every_file_and_keeps_the_rest(tmp_path: Path) -> None:
     with embedded_board(tmp_path) as board:
         kept, brokers = write_and_delete(board), set(board.broker_names())

@@ -9,7 +9,7 @@ import pytest
 from running_board import EmbeddedBoard, given_board
 from waiting import wait_until
 
-pytestmark = [pytest.mark.ci, pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")]
+pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
 
 
 def test_a_post_its_like_and_its_comment_reach_the_projections(apache_kafka_board: EmbeddedBoard) -> None:

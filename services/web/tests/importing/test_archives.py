@@ -58,7 +58,7 @@ def lines(*records: Json) -> bytes:
     return "\n".join(json.dumps({"date": "2020-01-02T03:04:05Z", "author": "Kim", **record}) for record in records).encode()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_threads_span_files_and_survive_wrong_order_missing_parents_and_cycles(run: Importer) -> None:
     first = mail("c", 1, "Re: [club] Hike", "ab") + mail("b", 3, "RE: [club] Hike", "a", "b\nFrom here on")
     second = mail("a", 2, "[club] Hike") + mail("d", 4, "[club] 답장: hike", "x") + mail("e", 5, "[club] Fees", "a")
@@ -94,7 +94,7 @@ def test_authors_have_names_but_no_account_and_no_address(run: Importer) -> None
     assert account_create(name="Kim", password=None).name == "Kim"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_json_lines_keep_their_order_and_files_and_every_loss_is_named(run: Importer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(archives, "BYTES_MAX", 10_000)
     for name in ("minutes.pdf", "song.mp3"):

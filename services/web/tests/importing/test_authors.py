@@ -270,7 +270,7 @@ def test_texts_that_an_import_adds_after_their_member_has_left_are_erased(
     assert removed_ids == [imported.post["id"]] and not Author.objects.exists()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_staff_find_an_author_and_settle_a_doubtful_claim(join: Join, services: BoardServices) -> None:
     staff = join("olga", is_staff=True, language="en")
     other = join("jun", language="en")
@@ -300,7 +300,7 @@ def test_staff_find_an_author_and_settle_a_doubtful_claim(join: Join, services: 
     assert "there are at least 1" in staff.get("/mod/delete/hiker7").text
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_staff_give_texts_to_any_member_and_take_them_back(join: Join, services: BoardServices) -> None:
     staff = join("olga", is_staff=True, language="en")
     jun = join("jun", language="en")
@@ -324,7 +324,7 @@ def test_staff_give_texts_to_any_member_and_take_them_back(join: Join, services:
     assert log.count("Imported texts given") == log.count("Imported texts taken back") == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_an_erased_author_is_not_imported_again(join: Join, services: BoardServices) -> None:
     staff = join("olga", is_staff=True, language="en")
     author = import_post(services).author

@@ -429,7 +429,7 @@ def test_file_beyond_the_quota_is_named_and_comes_with_the_next_import(board, se
     assert board.tree() == {f"Hike\n\n[map.pdf]({Picture.objects.get().address.path})": {}}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_dry_run_gives_the_same_report_and_writes_nothing(board, settings):
     settings.PICTURE_QUOTA_MB = 1
     Image.new("RGB", (8, 8)).save(board.work / "map.png")
@@ -531,7 +531,7 @@ def test_repair_makes_a_post_of_a_wrong_comment(board):
     assert board.tree() == {"May": {}, "June": {}}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("header", ["Message-ID: <1@example.org>\n", ""])
 def test_a_repeated_import_makes_a_file_of_uuencoded_lines(board, monkeypatch, header):
     archive = (

@@ -28,7 +28,7 @@ from django.core.management import call_command
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 ARCHIVES = os.environ.get("BOARD_MAIL_ARCHIVES")
 PICTURE = re.compile(rb"\x89PNG|\xff\xd8|GIF8|BM|RIFF")
@@ -177,7 +177,6 @@ def mails(draw: st.DrawFn) -> bytes:
     return mail.as_bytes()
 
 
-@pytest.mark.full
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(raw=mails())
 def test_generated_mail_arrives_whole(board: Board, raw: bytes) -> None:

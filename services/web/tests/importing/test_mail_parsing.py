@@ -189,7 +189,7 @@ AROUND = st.lists(st.sampled_from([*" \n<>@./-+%&*\"'(가é1", " at ", "me", "a.
 )
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @settings(max_examples=300, deadline=None)
 @given(AROUND, st.sampled_from(["kim.lee@example.org", "tom&sue@müller.de", "k@a.bc", "иван@пример.рф", "김@한글.kr"]), AROUND)
 def test_no_address_survives_in_any_surroundings(before: str, address: str, after: str) -> None:
@@ -206,7 +206,7 @@ def test_forwarded_mail_is_quoted_under_its_senders_name() -> None:
     assert parse("Content-Type: multipart/mixed; boundary=A", body).text == "See this\n\nJun:\n> Bus\n> one\n> \n> two"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_parsing_takes_about_three_times_a_mails_size() -> None:
     data = bytes(range(256)) * 8000
     raw = SEPARATOR + b"Content-Type: application/pdf\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(data)

@@ -95,7 +95,7 @@ def routes(patterns: list[Any], prefix: str = "") -> Iterator[str]:
         yield from routes(pattern.url_patterns, route) if isinstance(pattern, URLResolver) else [route]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("language", ["ko", "en"])
 def test_no_page_of_a_club_mentions_kafka(join: Join, services: BoardServices, settings: Any, language: str) -> None:
     # BOARD_CONSOLE=everybody, which these tests have, changes nothing in a club.
