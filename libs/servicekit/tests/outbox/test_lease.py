@@ -41,6 +41,15 @@ def test_only_one_relay_holds_the_lease() -> None:
     assert lease.hold(first)
 
 
+def test_relay_that_was_refused_does_not_hold_the_lease_when_it_asks_again(monkeypatch):
+    monkeypatch.setattr(lease, "_renewed_ms", {})
+    holder, standby = uuid.uuid4(), uuid.uuid4()
+    assert lease.hold(holder)
+    assert [lease.hold(standby) for _ in range(3)] == [False] * 3
+    lease.release(holder)
+    assert not lease.is_held_here()
+
+
 def test_released_lease_is_free_at_once() -> None:
     first, second = uuid.uuid4(), uuid.uuid4()
     assert lease.hold(first)
