@@ -65,10 +65,13 @@ class Suite:
 BROKER_IN_REAL_TIME = (
     "cli",
     "clock/test_real.py",
+    "controller/test_leaders.py",
     "network/test_names.py",
     "network/test_port.py",
     "network/test_real.py",
     "node/test_runtime.py",
+    "sasl/test_oauthbearer.py",
+    "server/test_api_table.py",
     "storage",
     "test_pytest_tinykraft.py",
     "testing",

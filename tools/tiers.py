@@ -9,7 +9,7 @@ import os
 from pathlib import Path
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 from suites import FULL, QUICK, SOAK, SUITES, TIERS
 
 # Fixtures that need Java, PostgreSQL or a browser. A parameter counts too: `database` and `target` choose a fixture by it.
@@ -30,8 +30,8 @@ def pytest_configure(config: pytest.Config) -> None:
     if getattr(config.option, "randomly_seed", None) == "default":
         config.option.randomly_seed = seed
         config.option.randomly_reorganize &= is_random
-    # No deadlines: a slow machine is no failure.
-    settings.register_profile("board", deadline=None, derandomize=not is_random)
+    # No limits on time: a slow machine is no failure, and a suite in the background may get no CPU for a while.
+    settings.register_profile("board", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=not is_random)
     settings.load_profile("board")
 
 
