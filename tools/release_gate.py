@@ -31,7 +31,7 @@ PINS_SCRIPT = "tools/release_pins.py"
 
 @dataclass(frozen=True)
 class Part:
-    """A call of `.ci/run`, which by default runs the checks and the full tier.
+    """A call of `.ci/run`. Without a suite, it runs the checks and the full tier.
 
     With a suite, it runs only the soak tests that `tests` selects, an expression for pytest's `-k`.
     With a script, the gate's own Python runs that instead, so that `.ci/run` still chooses the Python of the clone's environment.
