@@ -112,10 +112,10 @@ def test_tier_includes_its_own_tests_and_those_of_earlier_tiers(
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("suite", ["good", "slow"])
-def test_mark_ci_moves_a_test_of_any_suite_to_that_tier(runner, capsys, suite):
-    (runner.ROOT / suite / f"test_{suite}.py").write_text("import pytest\n@pytest.mark.ci\ndef test_one(): pass\n")
-    for tier, passed in {"quick": 0, "ci": 1, "full": 1}.items():
+@pytest.mark.parametrize(("suite", "counts"), [("good", [2, 3, 3]), ("slow", [0, 1, 3])])
+def test_mark_ci_moves_a_test_of_any_suite_to_that_tier(runner, capsys, suite, counts):
+    (runner.ROOT / suite / "test_marked.py").write_text("import pytest\n@pytest.mark.ci\ndef test_marked(): pass\n")
+    for tier, passed in zip(["quick", "ci", "full"], counts, strict=True):
         runner.main([f"--{tier}", suite])
         assert capsys.readouterr().out.splitlines()[-1] == f"{passed} passed, 0 failed"
 
