@@ -149,21 +149,38 @@ def database(request: pytest.FixtureRequest, django_db_blocker: Any, monkeypatch
 
 
 def _save_rows() -> Callable[[], None]:
-    """Save the rows of the default database, and return a function that restores them."""
+    """Save the rows of the default database on PostgreSQL, and return a function that restores them."""
     from django.core.management.color import no_style
-    from django.db import connection
+    from django.db import connection, transaction
 
-    rows = connection.creation.serialize_db_to_string()
     tables = connection.introspection.django_table_names(only_existing=True, include_views=False)
+    copies = [_copy_of(table) for table in tables]
     # Django's `flush` truncates, which makes new files for every table and index and takes longer than most tests do.
     statements = [f"DELETE FROM {connection.ops.quote_name(table)};" for table in tables]
     statements += connection.ops.sequence_reset_by_name_sql(no_style(), connection.introspection.sequence_list())
 
     def reset() -> None:
-        connection.ops.execute_sql_flush([" ".join(statements)])
-        connection.creation.deserialize_db_from_string(rows)
+        # One transaction, so that the foreign keys are checked only when all tables are filled.
+        with transaction.atomic(), connection.cursor() as cursor:
+            cursor.execute(" ".join(statements))
+            for target, rows in copies:
+                if rows:
+                    with cursor.copy(f"COPY {target} FROM STDIN") as copy:
+                        copy.write(rows)
 
     return reset
+
+
+def _copy_of(table: str) -> tuple[str, bytes]:
+    """Return a table's name with its columns, and its rows in the format of COPY, which loads them far faster than the ORM."""
+    from django.db import connection
+
+    quote = connection.ops.quote_name
+    with connection.cursor() as cursor:
+        # The columns are named, because a test of a migration may change their order.
+        columns = [quote(column.name) for column in connection.introspection.get_table_description(cursor, table)]
+        with cursor.copy(f"COPY (SELECT {', '.join(columns)} FROM {quote(table)}) TO STDOUT") as copy:
+            return f"{quote(table)} ({', '.join(columns)})", b"".join(copy)
 
 
 def _save_pages() -> Callable[[], None]:
