@@ -24,7 +24,7 @@ from tinykraft_wire.protocol.message import Request
 
 from .hostile import answers_in, assert_serves, create_topics, decode_answer, framed, resident_bytes, send_each
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
+pytestmark = pytest.mark.timeout(600)
 MUTATIONS_PER_VERSION = soak_after(1, [40, 300])
 MUTATIONS_OF_BODY_PER_VERSION = soak_after(1, [15, 80])
 SAMPLES_PER_VERSION = 20

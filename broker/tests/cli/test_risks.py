@@ -23,7 +23,7 @@ from waiting import wait_until
 from .commands.test_transactions import Producer
 from .conftest import Fresh, Result, Run
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 SETTINGS = {
     "authorizer.class.name": STANDARD_AUTHORIZER,
     "super.users": "User:ANONYMOUS;User:broker",

@@ -18,7 +18,7 @@ from servicekit.envelope import Envelope
 from servicekit.outbox.publishing import now
 
 # ruff: noqa: F811 - the fixture
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 
 def add_views(article_id: int, count: int) -> None:

@@ -13,7 +13,7 @@ from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
 pytestmark = [
-    pytest.mark.ci,
+    pytest.mark.full,
     pytest.mark.parametrize("database", ["sqlite"], indirect=True),
     pytest.mark.usefixtures("database"),
 ]
@@ -52,6 +52,7 @@ def all_in_one(*options, before=()):
             process.kill()
 
 
+@pytest.mark.ci
 def test_each_part_reports_its_own_health_and_sigterm_ends_all():
     server, worker, jobs, metrics = free_ports(4)
     with all_in_one(

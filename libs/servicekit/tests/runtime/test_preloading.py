@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 # Prepares like a fork server, unless it is the program that has replaced that process.
 MANAGE = """
 import os, sys

@@ -41,7 +41,7 @@ def frames(cls: type[Message], styles: tuple[str, ...] = ("plain", "plain", "low
             yield version, message, body_bytes(message, version)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_truncated_message_is_malformed(cls: type[Message]) -> None:
     for version, _, data in frames(cls):
@@ -50,7 +50,7 @@ def test_truncated_message_is_malformed(cls: type[Message]) -> None:
                 decode(cls, version, memoryview(data)[:end])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_damaged_message_decodes_or_raises_malformed_message_with_bounded_memory(cls: type[Message]) -> None:
     """A message that still decodes must also survive a round trip."""
@@ -70,7 +70,7 @@ def test_damaged_message_decodes_or_raises_malformed_message_with_bounded_memory
         tracemalloc.stop()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_trailing_bytes_are_rejected_by_decode_and_left_by_decode_prefix(cls: type[Message]) -> None:
     for version, message, data in frames(cls, ("plain",)):
@@ -79,7 +79,7 @@ def test_trailing_bytes_are_rejected_by_decode_and_left_by_decode_prefix(cls: ty
         assert decode_prefix(cls, version, b"??" + data + b"!", 2) == (message, 2 + len(data))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_fields_that_the_version_lacks_are_dropped_or_refused(cls: type[Message]) -> None:
     """Ignorable ones are dropped, as Kafka does; any other that is set is refused, and the error names it."""
@@ -144,7 +144,7 @@ def test_element_limit_counts_all_nested_arrays_together() -> None:
         decode(ProduceRequest, 3, body)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_element_limit_resets_for_each_message() -> None:
     request = MetadataRequest(topics=[])
     for _ in range(3):

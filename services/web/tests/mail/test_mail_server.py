@@ -39,7 +39,7 @@ from page_visitor import PASSWORD, Page, Visitor
 from servicekit.outbox.models import OutboxEvent
 from web_tasks import run_tasks
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 SECRET = "p@ss/word of mail"
 
 

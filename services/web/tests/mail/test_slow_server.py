@@ -20,7 +20,7 @@ from servicekit.outbox.publishing import now
 from web_tasks import run_tasks
 
 __all__ = ["club"]
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture

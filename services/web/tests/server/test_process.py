@@ -21,7 +21,7 @@ from draining import assert_drains
 from peers.valkey import valkey
 from service_suite import Database, ServiceProcess
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 MANAGE = Path(__file__).resolve().parents[2] / "manage.py"
 
 
@@ -80,6 +80,7 @@ def test_port_in_use_gives_a_clear_error(web: ServiceProcess) -> None:
         call_command("web", "--port", str(web.port))
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_behind_a_proxy_http_is_redirected_and_cookies_are_secure(
     database: Database, services: BoardServices, tmp_path: Path
