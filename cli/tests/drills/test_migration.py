@@ -101,6 +101,17 @@ def test_replaced_segment_file_is_detected_as_copied(drill: FakeDrill, monkeypat
     assert migration.move_to_kafka(drill).answer == migration.FILES_ARE_COPIED
 
 
+@pytest.mark.parametrize("name", ["article-topic-0/00.log", f"article-topic-1.{'0' * 32}-delete/00.log"])
+def test_segment_that_a_broker_deletes_meanwhile_is_not_taken_for_copied(drill, monkeypatch, name):
+    broker = drill.layout.data / "broker-1"
+    (broker / "article-topic-0/05.log").write_text("newer records")
+    (broker / name).parent.mkdir(exist_ok=True)
+    (broker / name).write_text("records")
+    monkeypatch.setattr(drill, "restart", lambda broker_id, seconds: (broker / name).unlink(missing_ok=True))
+    drill.fake_posting.silence_seconds = 0.0
+    assert migration.move_to_kafka(drill).answer == migration.SAME_FILES
+
+
 @pytest.mark.parametrize("problem", [CliError("it does not start"), KeyboardInterrupt()])
 def test_failed_restart_rolls_the_brokers_assignment_back(
     drill: FakeDrill, monkeypatch: pytest.MonkeyPatch, problem: BaseException

@@ -29,6 +29,7 @@ MOVE_SECONDS = 180.0  # A JVM starts slowly on a busy machine.
 # `migrate check` is retried, because it fails while a replica of any topic is behind for a moment.
 CHECK_SECONDS, CHECK_AGAIN_SECONDS = 30.0, 1.0
 ORDER = re.compile(r"^order: (?P<ids>[\d, ]+) ", re.MULTILINE)  # `migrate check` lists the brokers still to move in this line.
+REPLICA_DIRECTORY = re.compile(rf"{TOPIC}-\d+")
 
 
 def move_to_kafka(drill: Drill) -> Outcome:
@@ -78,8 +79,15 @@ def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options
 
 
 def _segments(drill: Drill) -> list[Path]:
+    """Return the active segment of each replica of the topic.
+
+    A broker may delete other files at any time: older segments after a purge, and the renamed directory of a replica that has
+    moved to another broker. That would look as if they had been copied.
+    """
     directories = [drill.layout.data / drill.layout.broker_name(node) for node in drill.layout.broker_ids]
-    return [path for directory in directories for path in directory.glob(f"{TOPIC}-*/*.log")]
+    replicas = [path for directory in directories for path in directory.glob("*") if REPLICA_DIRECTORY.fullmatch(path.name)]
+    newest = [max(replica.glob("*.log"), default=None) for replica in replicas]
+    return [path for path in newest if path is not None]
 
 
 def _is_same(path: Path, file: BinaryIO) -> bool:
