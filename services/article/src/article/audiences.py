@@ -16,8 +16,10 @@ from django.conf import settings
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from servicekit.db.plain_sql import places, rows
+from servicekit.outbox.changes import changes as change_notes
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.problems import FieldConflict, NotFound, Unavailable
+from servicekit.runtime import change_feed
 
 from article.models import SITE_ID, Article, Site
 
@@ -103,3 +105,4 @@ def revise(**changes: str) -> None:
         # Announce "private" now, with a dummy policy. Otherwise a crash right after the commit could leave "public" in Valkey.
         announce(Policy(MEMBERS))
     transaction.on_commit(lambda: announce(new_policy))
+    transaction.on_commit(lambda: change_notes.invalidate(change_feed.EVERYTHING))  # Any cached response may be private now.

@@ -12,6 +12,8 @@ from typing import Any, cast
 
 from redis.client import Pipeline
 
+from servicekit.runtime import change_feed
+
 HashField = tuple[str, str]  # The key of a hash, and the name of a field in it.
 # Valkey has no command that reads from several hashes. This script takes a JSON list of HashFields, and returns one of values.
 _READ_FIELDS = """
@@ -37,6 +39,7 @@ class BufferedTransaction:
         self._new_fields: dict[str, dict[str, str | None]] = defaultdict(dict)
         self._new_scores: dict[str, dict[str, float | None]] = defaultdict(dict)
         self._messages: list[tuple[str, str]] = []
+        self._changed_groups: set[str] = set()
 
     def load(self, *, watched: Iterable[str], unwatched: Iterable[str]) -> None:
         """Read these keys for `get`. The commit fails if another client changes a watched one."""
@@ -86,6 +89,10 @@ class BufferedTransaction:
     def publish(self, channel: str, message: str) -> None:
         self._messages.append((channel, message))
 
+    def invalidate(self, *groups: str) -> None:
+        """Name cache groups for the feed of changes. One message has those of the whole transaction."""
+        self._changed_groups.update(groups)
+
     def commit(self) -> None:
         """Send all writes in one round trip. Raises WatchError, and writes nothing, if a watched key has changed."""
         pipe = self._pipe
@@ -106,6 +113,8 @@ class BufferedTransaction:
                 pipe.zadd(key, written)
             if removed:
                 pipe.zrem(key, *removed)
+        if self._changed_groups:
+            pipe.publish(change_feed.CHANNEL, change_feed.encode(self._changed_groups))
         for channel, message in self._messages:
             pipe.publish(channel, message)
         pipe.execute()

@@ -31,6 +31,7 @@ from servicekit.consuming._transaction import BufferedTransaction
 from servicekit.consuming.generations import LABEL, OLDEST_SHAPE, Generation
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull, _BatchRefused
 from servicekit.consuming.reads import Cutoff, Ranking, ReadResult, Reference
+from servicekit.runtime import change_feed
 from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 2.0
@@ -378,6 +379,9 @@ class ProjectionStore:
         if change is not None:
             self._write(transaction, keys, aggregate_id, document or {}, change)
             document = change.document
+        is_live = self._generation in (None, self._assumed_live)  # Nobody reads a generation that is being rebuilt.
+        if is_live and (change is not None or step is not None):  # Even an event that changes nothing has a new address.
+            transaction.invalidate(change_feed.of_projection(self._name), change_feed.of_document(self._name, kind, aggregate_id))
         if step is not None and not step.is_repeated and effect.event_ms is not None:
             transaction.set(f"{prefix}:last-event-ms", str(effect.event_ms))
         if step is not None and document is not None:
@@ -558,11 +562,15 @@ class ProjectionStore:
 
     @_waits_for_eviction
     def swap(self) -> Generation:
-        """Make this store's generation the live one, and return the previous one."""
+        """Make this store's generation the live one, tell the caches so, and return the previous one."""
         assert self._generation is not None
         previous = self.live_generation()
+        groups = (change_feed.EVERYTHING, change_feed.of_rebuild(self._name))
         with _guarded():
-            self._client.set(self._pointer, str(self._generation))
+            pipe = self._client.pipeline(transaction=True)
+            pipe.set(self._pointer, str(self._generation))
+            pipe.publish(change_feed.CHANNEL, change_feed.encode(groups))
+            pipe.execute()
         return previous
 
     def clear(self, lock: Lock | None = None) -> None:

@@ -1,8 +1,9 @@
-"""Invalidates caches faster than events can: a short-lived Valkey key says that a subject (an object, by id) has just changed.
+"""Invalidates caches faster than events can, by publishing on the feed of changes (`servicekit.runtime.change_feed`).
 
-With OUTBOX_NOTES_CHANGES, the outbox's `publish` sets the key after the commit, and so before the writer gets its response. A
-cache of a service's responses checks the key before it serves an entry. The key expires after NOTED_SECONDS, so such a cache must
-not keep an entry for longer. That also limits staleness when the key is not set, because Valkey or the writer has failed.
+With OUTBOX_NOTES_CHANGES, the outbox's `publish` notes the event's subject (an object, by id) after the commit, and so before
+the writer gets its response. A note is lost if Valkey or the writer fails, so a cache must also limit the age of its entries.
+
+A note also sets a key that expires after NOTED_SECONDS. A cache that does not follow the feed can check it with `is_quiet`.
 """
 
 import logging
@@ -11,6 +12,7 @@ from functools import cache
 from redis import RedisError
 
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
+from servicekit.runtime import change_feed
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import valkey_url
 
@@ -18,17 +20,28 @@ log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
 # All services share these keys, so they do not begin with the name of a service.
 KEY_PREFIX = "changed"
+# One round trip does both. A full Valkey refuses the key, and `pcall` keeps that from opening the circuit breaker.
+_NOTE = """
+redis.pcall('SET', KEYS[1], '', 'EX', ARGV[1])
+redis.call('PUBLISH', ARGV[2], ARGV[3])
+"""
 _client = cache(valkey_client)
 
 
 class Changes:
-    """Sets and checks the keys. After an error, a circuit breaker stops calls to Valkey for QUIET_SECONDS."""
+    """Sends the notes. After an error, a circuit breaker stops calls to Valkey for QUIET_SECONDS."""
 
     def __init__(self) -> None:
         self._breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)  # It opens at the first failure.
 
     def note(self, subject: str) -> None:
-        self._send("SET", f"{KEY_PREFIX}:{subject}", "", "EX", NOTED_SECONDS)
+        """Tell the caches that this subject has changed."""
+        group = change_feed.of_subject(subject)
+        self._send("EVAL", _NOTE, 1, f"{KEY_PREFIX}:{subject}", NOTED_SECONDS, change_feed.CHANNEL, group)
+
+    def invalidate(self, *groups: str) -> None:
+        """Tell the caches to drop these groups. Call it after the commit of a change that has no event."""
+        self._send("PUBLISH", change_feed.CHANNEL, change_feed.encode(groups))
 
     def is_quiet(self, subject: str) -> bool:
         """Return True only if Valkey responds and has no recent change of this subject."""

@@ -133,21 +133,30 @@ class _RevocationsUnknown(AuthenticationFailed):
     wait = revocations.INTERVAL_SECONDS  # It becomes the header Retry-After.
 
 
+def caller_of_header(authorization: bytes) -> Caller | None:
+    """Return who has sent this Authorization header, or None if it is empty. It does no I/O, so an event loop may call it.
+
+    Raises AuthenticationFailed if the header is malformed, or if its token is invalid, expired or revoked.
+    """
+    keyword, _, token = authorization.partition(b" ")
+    if not keyword:
+        return None
+    if keyword.lower() != KEYWORD.lower().encode() or not token.strip():
+        raise AuthenticationFailed(f"the Authorization header must be: {KEYWORD} TOKEN", "token_malformed")
+    caller, expires = _read_unexpired(token.strip())
+    if not revocations.known.can_judge(expires - caller.issued_at):
+        raise _RevocationsUnknown
+    if revocations.known.is_revoked(caller.id, caller.generation, caller.issued_at):
+        raise AuthenticationFailed("the token has been revoked; log in again", "token_revoked")
+    return caller
+
+
 class TokenAuthentication(BaseAuthentication):
     """`Authorization: Bearer TOKEN`. A request without the header is anonymous; one with a bad or revoked token is refused."""
 
     def authenticate(self, request: Request) -> tuple[Caller, None] | None:
-        keyword, _, token = get_authorization_header(request).partition(b" ")
-        if not keyword:
-            return None
-        if keyword.lower() != KEYWORD.lower().encode() or not token.strip():
-            raise AuthenticationFailed(f"the Authorization header must be: {KEYWORD} TOKEN", "token_malformed")
-        caller, expires = _read_unexpired(token.strip())
-        if not revocations.known.can_judge(expires - caller.issued_at):
-            raise _RevocationsUnknown
-        if revocations.known.is_revoked(caller.id, caller.generation, caller.issued_at):
-            raise AuthenticationFailed("the token has been revoked; log in again", "token_revoked")
-        return caller, None
+        caller = caller_of_header(get_authorization_header(request))
+        return None if caller is None else (caller, None)
 
     def authenticate_header(self, request: Request) -> str:
         """Return the header WWW-Authenticate of a 401 response."""
