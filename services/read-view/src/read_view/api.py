@@ -26,7 +26,7 @@ from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField
 from servicekit.rest.parsing import query_of
 from servicekit.rest.problems import NotFound
 
-from read_view import results, selectors
+from read_view import _caching, results, selectors
 from read_view._confirming import confirm_list
 from read_view.projection import NEW, SORTS
 
@@ -194,7 +194,7 @@ class ArticleView(ReadingView):
         if scope.readable([article_id]):
             result = selectors.article_get(str(article_id), authorization=authorization, **versions)
             if scope.may_read_board(result.body["board_id"]):
-                return _respond(request, result)
+                return _caching.offer_article(_respond(request, result), result, scope)
         raise NotFound(f"article not found: {article_id}")
 
     def handle_exception(self, exc: Exception) -> Response:
@@ -206,7 +206,8 @@ def _respond_list(request: Request, result: results.Result, board_id: str | None
     # Private articles are dropped first, because `may_be_stale` would otherwise reveal that there are some.
     scope = scope_of(request)
     readable = selectors.only_readable(result, scope)
-    return _respond(request, confirm_list(readable, scope, board_id))
+    confirmed = confirm_list(readable, scope, board_id)
+    return _caching.offer_list(_respond(request, confirmed), confirmed)
 
 
 def _respond(request: HttpRequest | Request, result: results.Result) -> HttpResponse:

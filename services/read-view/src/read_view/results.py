@@ -7,6 +7,7 @@ import logging
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from enum import Enum
 from functools import cache
 from typing import Any, Self, TypeGuard
 
@@ -45,6 +46,16 @@ class Provenance:
     lag_ms: int | None  # How long ago the consumer was last at the end of all partitions; None if it never was.
     evicted_below: int | None = None  # Articles with lower ids may have been evicted; None if none was.
     needs_confirming: bool = False  # Whether the result has articles of a projection that may have missed their deletion.
+    # Whether the feed of changes may miss what happens to the articles, under an older release's worker or with a full Valkey.
+    is_off_feed: bool = False
+
+
+class Reuse(Enum):
+    """How long a cache may keep one article, unless the feed of changes announces a change of it."""
+
+    NEVER = "A failure has left something out, which the next request may get."
+    BRIEFLY = "It can change without an announcement."
+    UNTIL_CHANGED = "All of it is from a projection that announces its changes."
 
 
 @dataclass(frozen=True)
@@ -86,6 +97,9 @@ class Page:
 class Result:
     body: dict[str, Any]
     provenance: Provenance
+    # These two are only for one article. It is personal if another member could get another body.
+    reuse: Reuse = Reuse.NEVER
+    is_personal: bool = False
 
 
 @cache
@@ -109,7 +123,9 @@ def unavailable_if_valkey_is_down() -> Iterator[None]:
 def provenance_of(source: str, read: ReadResult) -> Provenance:
     lag_ms = read.lag_ms(ALL_PARTITIONS)
     evicted_below = read.cutoff.id if read.cutoff else None
-    return Provenance(source, read.age_ms(), lag_ms, evicted_below, needs_confirming=is_behind(lag_ms, ARTICLE_SERVICE))
+    needs_confirming = is_behind(lag_ms, ARTICLE_SERVICE)
+    is_off_feed = read.is_full or not read.is_current
+    return Provenance(source, read.age_ms(), lag_ms, evicted_below, needs_confirming, is_off_feed)
 
 
 def has_versions(document: Document, versions: dict[str, int]) -> bool:

@@ -32,6 +32,7 @@ from read_view.results import (
     Page,
     Provenance,
     Result,
+    Reuse,
     has_versions,
     indexes_of,
     is_shown,
@@ -100,7 +101,8 @@ def article_get(
     with unavailable_if_valkey_is_down():
         read = projection_store().read(ARTICLE, [article_id], reference=WRITER, whole=True)
         article, source = read.found[0], PROJECTION
-        if read.is_full or not _can_serve(article.document, versions):
+        needs_owner = read.is_full or not _can_serve(article.document, versions)
+        if needs_owner:
             article, source = fallback.fetch(article, versions)
     provenance = provenance_of(source, read)
     # An evicted article gets no tombstone, so ask the article service whether it is deleted (410) or never existed (404).
@@ -123,7 +125,11 @@ def article_get(
     if authorization is not None and liked_known_at not in (None, body["like_version"]):
         future = owning_services().request_liked(article_id, authorization)
     body["liked"] = owning_services().wait_for_liked(future) if future is not None else None
-    return Result(body, provenance)
+    if body["may_be_stale"] or (future is not None and body["liked"] is None):
+        return Result(body, provenance, Reuse.NEVER)
+    has_asked = needs_owner or provenance.needs_confirming or future is not None
+    reuse = Reuse.BRIEFLY if has_asked or provenance.is_off_feed else Reuse.UNTIL_CHANGED
+    return Result(body, provenance, reuse, is_personal=future is not None)
 
 
 def _can_serve(document: Document | None, versions: dict[str, int]) -> bool:
