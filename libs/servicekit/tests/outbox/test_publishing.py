@@ -5,15 +5,17 @@ aggregate is a part of that object with its own version, such as an article's li
 correlation id. `FakeBroker.values(key)` returns the values that were sent with a key.
 """
 
+import fcntl
 import json
 import uuid
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 import pytest
 from board_events import article
-from django.db import transaction
+from django.db import connection, transaction
 from django.db.transaction import TransactionManagementError
 from fake_broker import FakeBroker
 from servicekit.correlation import correlated
@@ -21,7 +23,7 @@ from servicekit.envelope import BadEvent, decode
 from servicekit.outbox import publishing
 from servicekit.outbox.changes import Changes
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.publishing import NewEvent, now, publish
+from servicekit.outbox.publishing import NewEvent, now, publish, unit_of_work
 from servicekit.outbox.relay import Relay
 
 pytestmark = pytest.mark.usefixtures("database")
@@ -124,9 +126,57 @@ def test_failed_relay_wake_up_does_not_fail_the_commit(monkeypatch: pytest.Monke
         raise RuntimeError("the listener is broken")
 
     monkeypatch.setattr(publishing, "wake_relay", fail)
-    with transaction.atomic():
+    for open_transaction in (transaction.atomic, unit_of_work):
+        with open_transaction():
+            publish(liked(), time=TIME)
+    assert OutboxEvent.objects.count() == 2
+
+
+def is_write_lock_taken() -> bool:
+    with Path(f"{connection.settings_dict['NAME']}-turn").open("a") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
+
+
+@pytest.fixture
+def calls(monkeypatch: pytest.MonkeyPatch, settings: Any) -> list[tuple[str, bool]]:
+    """The outbox's calls to Valkey, each with whether SQLite's write lock was held."""
+    seen: list[tuple[str, bool]] = []
+    settings.OUTBOX_NOTES_CHANGES = True
+    monkeypatch.setattr(publishing.changes, "note", lambda subject: seen.append(("note", is_write_lock_taken())))
+    monkeypatch.setattr(publishing, "wake_relay", lambda: seen.append(("wake", is_write_lock_taken())))
+    return seen
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_valkey_is_called_after_the_write_lock_and_other_callbacks_under_it(calls: list[tuple[str, bool]]) -> None:
+    """A caller's callback may rely on the order of the commits, as the announcement of the reading policy does."""
+    with unit_of_work():
+        with unit_of_work():
+            publish(liked(), time=TIME)
+        transaction.on_commit(lambda: calls.append(("the caller's", is_write_lock_taken())))
+        assert calls == []
+    assert calls == [("the caller's", True), ("note", False), ("wake", False)]
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_valkey_is_called_only_for_what_was_committed(calls: list[tuple[str, bool]]) -> None:
+    with unit_of_work(), unit_of_work():
         publish(liked(), time=TIME)
-    assert OutboxEvent.objects.count() == 1
+        transaction.set_rollback(True)
+    assert calls == []
+
+    def commit_and_fail() -> None:
+        with unit_of_work():
+            publish(liked(), time=TIME)
+            transaction.on_commit(lambda: 1 / 0)
+
+    with pytest.raises(ZeroDivisionError):
+        commit_and_fail()
+    assert calls == [("note", False), ("wake", False)]
 
 
 def test_times_are_written_in_utc_to_the_millisecond() -> None:

@@ -17,7 +17,7 @@ from django.conf import settings
 from django.db import transaction
 
 from servicekit.correlation import require_id
-from servicekit.db.sqlite_lock import write_lock
+from servicekit.db.sqlite_lock import after_unlock, write_lock
 from servicekit.envelope import BadEvent, Envelope, encode, topic_of
 from servicekit.outbox import databases, keys
 from servicekit.outbox.changes import changes
@@ -115,11 +115,19 @@ def publish_all(events: Sequence[tuple[NewEvent, datetime]], *, using: str | Non
 
 
 def _announce_after_commit(subjects: Iterable[str], alias: str) -> None:
+    """Call Valkey after the commit. The order among writers does not matter, so on SQLite the next one need not wait for that."""
     if getattr(settings, "OUTBOX_NOTES_CHANGES", False):  # Tell caches through Valkey that the subject has changed.
         for subject in subjects:
-            transaction.on_commit(partial(changes.note, subject), using=alias)
-    # The wake-up only shortens the delay. If it is lost, the relay finds the row at its next poll.
-    transaction.on_commit(wake_relay, using=alias, robust=True)
+            transaction.on_commit(partial(after_unlock, partial(changes.note, subject)), using=alias)
+    transaction.on_commit(partial(after_unlock, _try_to_wake_relay), using=alias)
+
+
+def _try_to_wake_relay() -> None:
+    """The wake-up only shortens the delay. If it is lost, the relay finds the row at its next poll."""
+    try:
+        wake_relay()
+    except Exception:
+        log.exception("failed to wake the relay, it polls instead")
 
 
 def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None = None) -> OutboxEvent:
