@@ -3,16 +3,19 @@
 An article's content and its likes are separate aggregates, each with its own version.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 import pytest
 from article import services
-from article.models import Article, Like
+from article.models import Article, Board, Like
+from django.core.exceptions import PermissionDenied
 from outbox_events import outbox_events
 from servicekit.envelope import Envelope
 from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.identity import Caller
-from servicekit.rest.problems import NotFound
+from servicekit.rest.problems import FieldConflict, NotFound
 from servicekit.runtime import crash_points
 
 WRITER = Caller(9, "writer")
@@ -133,3 +136,35 @@ def test_no_article_is_created_when_the_id_generator_fails(monkeypatch: pytest.M
     with pytest.raises(ClockWentBack):
         make()
     assert Article.objects.count() == 0
+
+
+def change_board_during_the_wait(monkeypatch: pytest.MonkeyPatch, **changes: object) -> None:
+    """Let staff change board 1 just before a writer's transaction begins, as they can while it waits for the write lock."""
+
+    @contextmanager
+    def overtaken() -> Iterator[None]:
+        Board.objects.filter(id=1).update(**changes)
+        with unit_of_work():
+            yield
+
+    monkeypatch.setattr(services, "unit_of_work", overtaken)
+
+
+@pytest.mark.parametrize(
+    ("changes", "refusal"), [({"staff_only": True}, PermissionDenied), ({"reading": "staff"}, FieldConflict)]
+)
+def test_a_board_that_has_just_closed_takes_a_retry_but_no_new_article(
+    monkeypatch: pytest.MonkeyPatch, changes: dict[str, object], refusal: type[Exception]
+) -> None:
+    first = services.article_create(board_id=1, title="제목", content="본문", by=WRITER, request_key="key")
+    change_board_during_the_wait(monkeypatch, **changes)
+    with pytest.raises(refusal):
+        make()
+    assert services.article_create(board_id=1, title="제목", content="본문", by=WRITER, request_key="key") == first
+    assert Article.objects.count() == 1
+
+
+def test_the_event_names_the_audience_that_the_board_has_just_got(monkeypatch: pytest.MonkeyPatch) -> None:
+    change_board_during_the_wait(monkeypatch, reading="members")
+    make()
+    assert [event.data["reading"] for event in outbox_events()] == ["members"]

@@ -15,7 +15,7 @@ from board_events.fields import POST_ATTRIBUTES, POST_TEXTS, Poll, post_attribut
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from board_rules.posting import limits
-from board_rules.reading.policy import EVERYBODY, audience_of
+from board_rules.reading.policy import EVERYBODY, Scope, audience_of
 from django.core.exceptions import PermissionDenied
 from django.db import IntegrityError, connection, transaction
 from django.db.models import Q
@@ -97,12 +97,8 @@ def article_create(
         earlier_article = claim(request_key, caller_id=by.id, new_id=article_id, given=request_data, find=article_find)
         if earlier_article is not None:  # An earlier request with this key has created the article.
             return earlier_article
-        board = Board.objects.filter(id=board_id).values("slug", "staff_only").first()
         scope = audiences.scope(audience_of(by))
-        if board is None or not scope.may_read_board(board_id):
-            raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
-        if board["staff_only"] and not by.is_staff:
-            raise PermissionDenied(f"only staff may write on the board {board['slug']}")
+        _require_writable_board(board_id, by, scope)
         polls.require_allowed(None, poll)
         limits.count(by, "posts")  # The rate limit.
         article = Article.objects.create(
@@ -111,6 +107,17 @@ def article_create(
         reading = scope.policy.audience_of_board(board_id)
         publish(events.created(article, reading), time=time)
     return article
+
+
+def _require_writable_board(board_id: int, by: Caller, scope: Scope) -> None:
+    """Call this in the transaction, because staff may close the board while a writer waits for SQLite's write lock."""
+    # All other writers wait for this query, and the ORM would take longer to build it than the database takes to run it.
+    boards = plain_sql.rows("SELECT slug, staff_only FROM board WHERE id = %s", board_id)
+    if not boards or not scope.may_read_board(board_id):
+        raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
+    [(slug, is_staff_only)] = boards
+    if is_staff_only and not by.is_staff:
+        raise PermissionDenied(f"only staff may write on the board {slug}")
 
 
 def article_update(

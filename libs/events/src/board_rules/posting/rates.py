@@ -5,6 +5,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import lru_cache
 
 from servicekit.runtime import environment
 
@@ -34,7 +35,11 @@ class Rate:
 
 def configured() -> dict[str, list[Rate]]:
     """Return the rates for each name in DEFAULTS, with the variable's overrides. An invalid value exits the process."""
-    value = os.environ.get(VARIABLE, "")
+    return dict(_rates_for(os.environ.get(VARIABLE, "")))
+
+
+@lru_cache(maxsize=1)  # Each post asks in its transaction, for which other writers may be waiting.
+def _rates_for(value: str) -> dict[str, list[Rate]]:
     rates = _parse(DEFAULTS)
     if value.strip().lower() == OFF:
         return {name: [] for name in rates}
