@@ -12,6 +12,7 @@ from django.http import HttpRequest, HttpResponse
 
 log = logging.getLogger(__name__)
 HEADER = "X-Correlation-Id"
+_META_KEY = "HTTP_X_CORRELATION_ID"  # The header in `request.META`. The first use of `request.headers` would copy all headers.
 # Allowed ids; any other is replaced, so that callers cannot write into our logs.
 _VALID_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})  # Requests that change nothing are many; they are logged at DEBUG level.
@@ -59,12 +60,13 @@ class CorrelationMiddleware:
         self._get_response = get_response
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
-        correlation_id = valid_or_new_id(request.headers.get(HEADER, ""))
+        correlation_id = valid_or_new_id(request.META.get(_META_KEY, ""))
         started = time.monotonic()
         with correlated(correlation_id):
             response = self._get_response(request)
             level = logging.DEBUG if request.method in _READ_METHODS else logging.INFO
-            took_ms = (time.monotonic() - started) * 1000
-            log.log(level, "%s %s answered %d in %.1f ms", request.method, logged_path(request), response.status_code, took_ms)
+            if log.isEnabledFor(level):
+                path, took_ms = logged_path(request), (time.monotonic() - started) * 1000
+                log.log(level, "%s %s answered %d in %.1f ms", request.method, path, response.status_code, took_ms)
         response[HEADER] = correlation_id
         return response
