@@ -29,7 +29,7 @@ TRIAL = {
     comparison: "--rounds 1 --kills 1 --megabytes 20 --seconds 2 --warm-up 250 --jit-seconds 0",
     pages: "--rounds 1 --starts 1 --posts 100 200",
     console: "--rounds 1 --seconds 1 --kills 1",
-    api: "--rounds 1 --seconds 1",
+    api: "--rounds 1 --seconds 1 --posts 100",
     pipeline: "--rounds 1 --writes 60",
     size: "--rounds 1 --posts 2000",
     tasks: "--rounds 1",

@@ -16,7 +16,7 @@ from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 
-from bench.board.api import POST
+from bench.board.api_sites import POST
 from bench.harness.http_load import CONNECTIONS
 
 GROUPS = ("popular", "read-view", "search", "notification")

@@ -1,15 +1,20 @@
 """A plain Django REST framework project in one file: one model on SQLite, with no login and no events.
 
-`./board bench api` compares the board with it. Run as a program, it creates its table in the working directory.
-It has the settings of `startproject` without debug mode, or with PLAIN_SITE_TUNED=1 those of TUNED.
+`./board bench api` compares the board with it. Run as a program, it creates its table in the working directory, with
+a number of copies of a post in JSON. PLAIN_SITE chooses the configuration: `default` has the settings of `startproject` without
+debug mode, `tuned` those of TUNED, and `cached` adds Django's `cache_page` to those, and so serves stale data.
 """
 
+import json
 import os
 import secrets
+import sys
 
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
 from django.db import connection, models
+from django.utils.decorators import method_decorator
+from django.views.decorators.cache import cache_page
 
 SQLITE = {"init_command": "PRAGMA journal_mode=WAL", "transaction_mode": "IMMEDIATE", "timeout": 30}
 DATABASE = {"ENGINE": "django.db.backends.sqlite3", "NAME": "plain.db", "OPTIONS": SQLITE}
@@ -35,7 +40,11 @@ TUNED = {
         "UNAUTHENTICATED_USER": None,
     },
 }
-CHOSEN = TUNED if os.environ.get("PLAIN_SITE_TUNED") == "1" else DEFAULT
+# By default the cache keeps only 300 responses. Here none is evicted or expires during a benchmark.
+CACHE = {"BACKEND": "django.core.cache.backends.locmem.LocMemCache", "OPTIONS": {"MAX_ENTRIES": 1_000_000}}
+CACHE_SECONDS = 3600
+CACHED = TUNED | {"CACHES": {"default": CACHE}}
+CHOSEN = {"default": DEFAULT, "tuned": TUNED, "cached": CACHED}[os.environ.get("PLAIN_SITE", "default")]
 settings.configure(SECRET_KEY=secrets.token_hex(32), ALLOWED_HOSTS=["127.0.0.1"], ROOT_URLCONF=__name__, **CHOSEN)
 application = get_wsgi_application()
 
@@ -70,10 +79,17 @@ class Posts(viewsets.ModelViewSet):
     pagination_class = NewestFirst
 
 
+@method_decorator(cache_page(CACHE_SECONDS), name="dispatch")
+class CachedPosts(Posts):
+    pass
+
+
 router = routers.SimpleRouter(trailing_slash=False)
-router.register("posts", Posts)
+router.register("posts", CachedPosts if CHOSEN is CACHED else Posts)
 urlpatterns = router.urls
 
 if __name__ == "__main__":
     with connection.schema_editor() as editor:
         editor.create_model(Post)
+    copies, fields = map(json.loads, sys.argv[1:])
+    Post.objects.bulk_create(Post(**fields) for _ in range(copies))

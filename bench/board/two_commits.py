@@ -1,4 +1,4 @@
-"""The boards of `./board bench work`: one runs this checkout's code, and the other that of an earlier commit."""
+"""The boards of benchmarks that compare commits: one runs this checkout's code, and the other that of an earlier commit."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Saturates an HTTP server: each of several keep-alive connections repeats a request as soon as it has the response.
+"""Saturates an HTTP server: each of several keep-alive connections sends the next request as soon as it has a response.
 
 The client shares the cores with the server. So it writes prepared bytes and parses almost nothing, as wrk does.
 """
@@ -7,7 +7,9 @@ import asyncio
 import json
 import re
 import time
-from typing import Any
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from itertools import repeat
 from urllib.parse import urlsplit
 
 import uvloop
@@ -17,42 +19,72 @@ CONNECTIONS = 16
 CONNECT_INTERVAL_SECONDS = 0.005
 TIMEOUT_SECONDS = 60.0
 CONTENT_LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)")
+CACHE_HIT = b"\r\ncache-status: board; hit"
 
 
-def saturate(url: str, seconds: float, body: Any = None, token: str = "") -> int:
-    """GET the URL, or POST `body` as JSON, for this long. Return the number of responses, all of which must be successes."""
-    address = urlsplit(url)
-    content = b"" if body is None else json.dumps(body).encode()
-    target = url.removeprefix(f"http://{address.netloc}")
-    lines = [f"{'POST' if content else 'GET'} {target} HTTP/1.1", f"Host: {address.netloc}"]
-    if content:
-        lines += ["Content-Type: application/json", f"Content-Length: {len(content)}"]
-    if token:
-        lines.append(f"Authorization: Bearer {token}")
-    request = "\r\n".join([*lines, "", ""]).encode() + content
-    deadline = time.monotonic() + seconds
+@dataclass
+class Tally:
+    """The responses of one load. `hits` came from the gateway's cache, and `client_seconds` is the client's CPU time."""
 
-    async def run() -> int:
-        async with asyncio.timeout(seconds + TIMEOUT_SECONDS):
-            clients = []
+    responses: int = 0
+    hits: int = 0
+    seconds: float = 0.0
+    client_seconds: float = 0.0
+
+    @property
+    def rate(self) -> float:
+        return self.responses / self.seconds
+
+
+class Client:
+    """Builds and sends requests for the server at `origin`, such as http://127.0.0.1:8000."""
+
+    def __init__(self, origin: str) -> None:
+        self.origin, self._address = origin, urlsplit(origin)
+
+    def request(self, path: str, body: object = None, token: str = "") -> bytes:
+        """Return a GET of the path, or a POST of `body` as JSON."""
+        content = b"" if body is None else json.dumps(body).encode()
+        head = f"{'POST' if content else 'GET'} {path} HTTP/1.1\r\nHost: {self._address.netloc}\r\n"
+        if content:
+            head += f"Content-Type: application/json\r\nContent-Length: {len(content)}\r\n"
+        if token:
+            head += f"Authorization: Bearer {token}\r\n"
+        return f"{head}\r\n".encode() + content
+
+    def send(self, requests: Iterable[bytes], seconds: float) -> Tally:
+        """Send each request once, until they or the seconds run out. Raises an ExceptionGroup if a response is no success."""
+        tally, began, cpu_before = Tally(), time.monotonic(), time.thread_time()
+        uvloop.run(self._send_on_all_connections(iter(requests), began + seconds, tally))
+        tally.seconds, tally.client_seconds = time.monotonic() - began, time.thread_time() - cpu_before
+        return tally
+
+    async def _send_on_all_connections(self, requests: Iterator[bytes], deadline: float, tally: Tally) -> None:
+        async with asyncio.timeout(deadline - time.monotonic() + TIMEOUT_SECONDS), asyncio.TaskGroup() as connections:
             for _ in range(CONNECTIONS):
-                clients.append(asyncio.create_task(_repeat(address.hostname, address.port, request, deadline)))
+                connections.create_task(self._send_on_one_connection(requests, deadline, tally))
                 await asyncio.sleep(CONNECT_INTERVAL_SECONDS)
-            return sum(await asyncio.gather(*clients))
 
-    return uvloop.run(run())
+    async def _send_on_one_connection(self, requests: Iterator[bytes], deadline: float, tally: Tally) -> None:
+        reader, writer = await asyncio.open_connection(self._address.hostname, self._address.port)
+        try:
+            while time.monotonic() < deadline and (request := next(requests, None)):
+                writer.write(request)
+                head = (await reader.readuntil(b"\r\n\r\n")).lower()
+                length = CONTENT_LENGTH.search(head)
+                body = await reader.readexactly(int(length[1])) if length else b""
+                assert length and head.startswith(b"http/1.1 2"), f"{request.splitlines()[0]!r} got {head + body!r}"
+                tally.responses += 1
+                tally.hits += CACHE_HIT in head
+                if b"\r\nconnection: close" in head:
+                    writer.close()
+                    reader, writer = await asyncio.open_connection(self._address.hostname, self._address.port)
+        finally:
+            writer.close()
 
 
-async def _repeat(host: str, port: int, request: bytes, deadline: float) -> int:
-    count = 0
-    while time.monotonic() < deadline:
-        reader, writer = await asyncio.open_connection(host, port)
-        head = b""
-        while time.monotonic() < deadline and b"\r\nconnection: close" not in head:
-            writer.write(request)
-            head = (await reader.readuntil(b"\r\n\r\n")).lower()
-            body = await reader.readexactly(int(CONTENT_LENGTH.search(head)[1]))
-            assert head.startswith(b"http/1.1 2"), head + body
-            count += 1
-        writer.close()
-    return count
+def saturate(url: str, seconds: float) -> int:
+    """GET the URL for this long. Return the number of responses, all of which must be successes."""
+    client = Client(url)
+    path = url.removeprefix(f"http://{urlsplit(url).netloc}")
+    return client.send(repeat(client.request(path)), seconds).responses
