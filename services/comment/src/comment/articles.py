@@ -78,8 +78,11 @@ class Articles:
         to_write: bool = False,
         by_staff: bool = False,
         must_exist: bool = False,
-    ) -> None:
-        """Raise NotFound, ArticleGone, ArticleHidden or ArticleLocked if the caller may not read the comments, or write one."""
+    ) -> Access:
+        """Return the caller's access if they may read the comments, or with `to_write` write one.
+
+        Raises NotFound, ArticleGone, ArticleHidden or ArticleLocked otherwise.
+        """
         access = self.access([article_id], authorization, scope)[article_id]
         # Both get the same response, so that a private article stays secret.
         if access == Access.PRIVATE or (must_exist and access == Access.NEVER_EXISTED):
@@ -90,6 +93,7 @@ class Articles:
             raise ArticleHidden(f"article {article_id} was hidden by staff")
         if access == Access.LOCKED and to_write and not by_staff:
             raise ArticleLocked(f"article {article_id} was locked by staff")
+        return access
 
     def readable(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> set[int]:
         """Return the ids of the articles whose comments the caller may read."""

@@ -2,16 +2,19 @@
 
 from typing import Any
 
-from board_rules.reading._lag import may_be_stale_field
+from board_rules.reading._lag import ARTICLE_SERVICE, may_be_stale_field
 from board_rules.reading.routes import scope_of
+from django.conf import settings
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.rest.caching import cacheable
 from servicekit.rest.fields import IdField
 from servicekit.rest.problems import BadInput
+from servicekit.runtime import change_feed
 
 from popular import scoring, selectors
 from popular.weights import explain, find_weights
@@ -69,9 +72,11 @@ class PopularView(APIView):
             raise BadInput("period", "send either `period` or `date`, not both")
         day = selectors.parse_day(request.query_params.get("date"))
         if period is None:
-            return Response({"date": day.isoformat(), **_explained(selectors.confirmed_list(day, scope_of(request)))})
-        ranking = selectors.period_list(period, scope_of(request))
-        return Response({"date": day.isoformat(), "period": period, **_explained(ranking)})
+            body = _explained(selectors.confirmed_list(day, scope_of(request)))
+        else:
+            body = {"period": period, **_explained(selectors.period_list(period, scope_of(request)))}
+        groups = change_feed.of_projection(settings.SERVICE), change_feed.of_publisher(ARTICLE_SERVICE)
+        return cacheable(Response({"date": day.isoformat(), **body}), *groups, is_personal=False)
 
 
 def _explained(ranking: selectors.PopularList) -> dict[str, Any]:

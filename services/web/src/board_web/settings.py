@@ -111,6 +111,8 @@ OUTBOX_CREATES_TOPICS = False
 REPUBLISH = "board_web.republishing.PUBLISHER"  # Describes how to publish the database's state to Kafka again.
 QUEUE = "web-jobs"  # The Celery queue.
 LOW_MEMORY = sys.argv[1:2] == ["all_in_one"]  # That command is for machines with little memory, so its caches are smaller.
+# Whether responses are cached. In debug mode a saved template or view must show at once.
+RESPONSE_CACHE = environment.choice("BOARD_CACHE", ("ON", "OFF"), "ON") == "ON" and not DEBUG
 
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")

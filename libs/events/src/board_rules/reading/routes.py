@@ -115,7 +115,8 @@ class ReadingMiddleware:
     def __call__(self, request: HttpRequest) -> HttpResponseBase:
         response = self._get_response(request)
         # Writes always get the header. Many compute a scope only if their target exists, which the header must not reveal.
-        if request.method not in _READS or (_SCOPE in request.META and not scope_of(request).policy.is_public):
+        is_personal = request.method not in _READS or "HTTP_AUTHORIZATION" in request.META
+        if is_personal or (_SCOPE in request.META and not scope_of(request).policy.is_public):
             response.setdefault("Cache-Control", "private, no-cache")
         return response
 

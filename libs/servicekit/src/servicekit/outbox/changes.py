@@ -14,7 +14,7 @@ from redis import RedisError
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
 from servicekit.runtime import change_feed
 from servicekit.runtime.circuit_breaker import CircuitBreaker
-from servicekit.runtime.project import valkey_url
+from servicekit.runtime.project import service_name, valkey_url
 
 log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
@@ -36,8 +36,8 @@ class Changes:
 
     def note(self, subject: str) -> None:
         """Tell the caches that this subject has changed."""
-        group = change_feed.of_subject(subject)
-        self._send("EVAL", _NOTE, 1, f"{KEY_PREFIX}:{subject}", NOTED_SECONDS, change_feed.CHANNEL, group)
+        message = change_feed.encode([change_feed.of_subject(subject), change_feed.of_publisher(service_name())])
+        self._send("EVAL", _NOTE, 1, f"{KEY_PREFIX}:{subject}", NOTED_SECONDS, change_feed.CHANNEL, message)
 
     def invalidate(self, *groups: str) -> None:
         """Tell the caches to drop these groups. Call it after the commit of a change that has no event."""

@@ -16,6 +16,11 @@ def of_subject(subject: int | str) -> str:
     return f"subject:{subject}"
 
 
+def of_publisher(service: str) -> str:
+    """Return the group that changes with any subject of this service. A list needs it while its read model lags or is down."""
+    return f"{service}:subjects"
+
+
 def of_document(projection: str, kind: str, aggregate_id: int | str) -> str:
     """Return the group that changes when a projection applies an event to this document, or repairs it."""
     return f"{projection}:{kind}:{aggregate_id}"

@@ -19,6 +19,7 @@ CLIENT_TIMEOUT_SECONDS = 2.0
 # The description and the labels of each metric.
 COUNTERS = {
     "board_http_requests_total": ("Answered requests.", ("method", "route", "status")),
+    "board_cache_requests_total": ("Cacheable responses that web had in its cache (hit), or had to get (miss).", ("result",)),
     "board_consumer_events_total": ("Events that were applied, and tries that failed.", ("group", "outcome")),
     "board_dead_letters_total": ("Records that were sent to a dead letter topic.", ("group",)),
     "board_tasks_total": ("Finished runs of Celery tasks.", ("task", "outcome")),

@@ -24,11 +24,13 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.outbox import idempotency
 from servicekit.rest import etags, service_key
+from servicekit.rest.caching import cacheable
 from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of, require_own_id
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
 from servicekit.rest.parsing import body_of, query_of, shared
 from servicekit.rest.problems import Conflict
+from servicekit.runtime import change_feed
 
 from article import selectors, services, withdrawing
 from article.api.polls import PollFields
@@ -307,7 +309,8 @@ class ArticleView(APIView):
     def get(self, request: Request, article_id: int) -> Response:
         """One article with its text. 304 when `If-None-Match` has the `ETag` of a response that is still right."""
         article = selectors.article_read(article_id, reader_of(request), scope_of(request))
-        return etags.respond(request, ArticleOutput(article).data)
+        response = etags.respond(request, ArticleOutput(article).data)
+        return cacheable(response, change_feed.of_subject(article_id), is_personal=bool(article.hidden_reason))
 
     @extend_schema(
         request=ArticleUpdateInput,

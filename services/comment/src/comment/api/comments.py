@@ -23,11 +23,13 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.outbox import idempotency
 from servicekit.rest import etags
+from servicekit.rest.caching import cacheable
 from servicekit.rest.fields import ID_MAX, IdField, IdInputField, IdsField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed
 from servicekit.rest.parsing import query_of, shared
 from servicekit.rest.problems import Conflict, NotFound
+from servicekit.runtime import change_feed
 
 from comment import paging, selectors, services
 from comment.articles import Access, ArticleGone, ArticleHidden, ArticleLocked, articles
@@ -199,7 +201,7 @@ class CommentsView(APIView):
         """
         query = query_of(request, CommentListQuery)
         article_id = query["article_id"]
-        articles.require(article_id, token_of(request), scope_of(request))
+        access = articles.require(article_id, token_of(request), scope_of(request))
         # The ETags are computed before the comments are read, so that a concurrent change cannot tag an old page as new.
         shared_tag, caller_tag = _etags(request, article_id)
         if (client_tag := request.META.get("HTTP_IF_NONE_MATCH")) in (shared_tag, caller_tag):
@@ -207,8 +209,11 @@ class CommentsView(APIView):
         items, next_cursor = paging.comment_page(**query)
         thread = selectors.thread_get(article_id)
         counts = {"comment_count": thread.comment_count, "comment_version": thread.comment_version}
-        tag = caller_tag if any(comment.hidden_reason for comment in items) else shared_tag
-        return Response(for_caller(request, ThreadOutput, listed(items, next_cursor) | counts), headers={"ETag": tag})
+        has_hidden_comment = any(comment.hidden_reason for comment in items)
+        tag = caller_tag if has_hidden_comment else shared_tag
+        response = Response(for_caller(request, ThreadOutput, listed(items, next_cursor) | counts), headers={"ETag": tag})
+        is_personal = has_hidden_comment or access == Access.READ_ONLY  # Writers and staff see more of what is hidden.
+        return cacheable(response, change_feed.of_subject(article_id), is_personal=is_personal)
 
 
 def _etags(request: Request, article_id: int) -> tuple[str, str]:

@@ -8,14 +8,17 @@ it whenever it differs, as after Valkey was down, emptied or restored.
 import logging
 import threading
 from datetime import timedelta
+from functools import partial
 
 from django.db import DatabaseError, InterfaceError, connection, transaction
 from django.db.models import F
 from redis import RedisError
 from servicekit.db import plain_sql
+from servicekit.outbox.changes import changes
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest import revocations
 from servicekit.rest.identity import CLOCK_SKEW
+from servicekit.runtime import change_feed
 from servicekit.runtime.periodic import Periodic
 
 from board_web.accounts.models import Revocation, User
@@ -35,6 +38,7 @@ def revoke_tokens(user: User) -> None:
         user.refresh_from_db(fields=["token_generation"])
         Revocation.objects.update_or_create(user_id=user.id, defaults={"generation": user.token_generation, "revoked_at": now()})
         transaction.on_commit(_announce_at_once, robust=True)  # If this fails, the worker publishes the list later.
+        transaction.on_commit(partial(changes.invalidate, change_feed.of_member(user.id)))
 
 
 def generation_of(user_id: int) -> int:

@@ -1,1 +1,5 @@
-"""Caches that let visitors share whole pages, or the responses that a page is made of (ADR 0082)."""
+"""Web's cache, which lets most reads end before they reach Django (ADR 0203).
+
+`store` holds the entries and the rule by which they end, and `follower` applies the feed of changes to it. `layer` caches whole
+HTTP responses there, and `shared` what members' responses have in common.
+"""

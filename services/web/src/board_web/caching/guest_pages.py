@@ -1,49 +1,65 @@
-"""A cache of whole pages of post lists, for guests (ADR 0024).
+"""Lets web's own views put their responses to guests into the cache (ADR 0203).
 
-The read-view service, which builds the lists, announces each change. `updates.mark` counts these updates, and each one
-invalidates the cache. Visitors with a session bypass the cache, because their lists include what they have just written.
+Visitors with a session or a token get responses of their own: those have their marks and their latest writes, and web checks
+their account in its database.
 """
 
-import time
 from collections.abc import Callable
 from functools import wraps
-from typing import Any
+from typing import Any, TypeVar
 
 from django.conf import settings
-from django.http import HttpRequest, HttpResponse
-from django.utils.cache import patch_vary_headers
+from django.contrib.auth.models import AnonymousUser
+from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.utils.translation import get_language
+from servicekit.rest.caching import cacheable
+from servicekit.rest.serving.asgi import Scope, environ_of
+from servicekit.runtime import change_feed
 
 from board_web.clients import board, reader
-from board_web.live.update_counter import updates
+from board_web.counting.reading import readers
 from board_web.site.current import current
 from board_web.ui.context import choices_of
 from board_web.ui.origin import origin_of
 
-# Bounds the staleness of what changes without an update: names, view counts, popular posts and a list's lag.
-TTL_SECONDS = 1.0
-LISTS_MAX = 100
+VIEW_OF = "Gateway-Cache-View-Of"  # A directive with the id of the post whose view each hit counts.
+LIST_GROUPS = (change_feed.of_projection("read_view"), change_feed.of_projection("popular"), change_feed.of_publisher("article"))
 View = Callable[..., HttpResponse]
+ResponseT = TypeVar("ResponseT", bound=HttpResponseBase)
 
 
-class PageCache:
-    """The pages rendered since the latest update. The argument `news` is the cache version: the value of `updates.mark`."""
-
-    def __init__(self) -> None:
-        self._version: int | None = None
-        self._lists: dict[Any, tuple[float, bytes]] = {}  # Maps a cache key to its expiry time and the page.
-
-    def find(self, key: Any, news: int) -> bytes | None:
-        expires_at, page = self._lists.get(key, (0.0, None))
-        return page if news == self._version and time.monotonic() < expires_at else None
-
-    def put(self, key: Any, news: int, page: bytes) -> None:
-        if news != self._version or len(self._lists) >= LISTS_MAX:
-            self._version, self._lists = news, {}
-        self._lists[key] = time.monotonic() + TTL_SECONDS, page
+def is_guest(request: HttpRequest) -> bool:
+    return settings.SESSION_COOKIE_NAME not in request.COOKIES and "HTTP_AUTHORIZATION" not in request.META
 
 
-_cache = PageCache()
+def share_with_guests(request: HttpRequest, response: ResponseT, *groups: str, view_of: int | None = None) -> ResponseT:
+    """Make a guest's response cacheable. It must depend only on the URL, the language and the display preferences.
+
+    `view_of` is the id of a post, of which each hit counts a view.
+    """
+    if not is_guest(request):
+        return response
+    if view_of is not None:
+        response[VIEW_OF] = str(view_of)
+    return cacheable(response, *groups, is_personal=False)
+
+
+def cached_for_guests(view: View) -> View:
+    """Decorate a view that lists posts, so that guests share its response until any post changes."""
+
+    @wraps(view)
+    def show(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
+        return share_with_guests(request, view(request, *args, **kwargs), *LIST_GROUPS)
+
+    return show
+
+
+def count_view(scope: Scope, article_id: int) -> None:
+    """Count a hit on a post's page as its view would. This does not block."""
+    request = HttpRequest()
+    request.META = environ_of(scope, b"")
+    request.user = AnonymousUser()
+    readers.reads(request, article_id)
 
 
 def cache_key(request: HttpRequest) -> tuple[Any, ...]:
@@ -51,25 +67,3 @@ def cache_key(request: HttpRequest) -> tuple[Any, ...]:
     address = origin_of(request) + request.get_full_path()
     revisions = current.revision, board.boards.revision, reader.scope().cache_key  # Site settings, boards, permissions.
     return address, get_language(), revisions, *choices_of(request).items()  # The choices are preference cookies.
-
-
-def cached_for_guests(view: View) -> View:
-    """Decorate a view to cache its page for guests. It must depend only on the URL and the visitor's preferences."""
-
-    @wraps(view)
-    def show(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
-        version = updates.mark  # None while this process is not subscribed, and would miss updates.
-        if settings.DEBUG or version is None or settings.SESSION_COOKIE_NAME in request.COOKIES:
-            return view(request, *args, **kwargs)
-        key = cache_key(request)
-        page = _cache.find(key, version)
-        if page is None:
-            response = view(request, *args, **kwargs)
-            if response.status_code == 200:
-                _cache.put(key, version, response.content)
-            return response
-        response = HttpResponse(page)
-        patch_vary_headers(response, ["Cookie"])
-        return response
-
-    return show

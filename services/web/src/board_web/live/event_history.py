@@ -57,6 +57,8 @@ class EventHistory:
             self._entries.clear()
             self._started_ns = time.monotonic_ns()
             self._latest = self._complete_since = Position(secrets.token_hex(8), 0)
+        for listener in self.listeners:
+            listener.wake_up.set()
 
     def record(self, update: dict[str, Any], event: dict[str, str]) -> None:
         """Add the event that caused a live update of read-view. Of a hidden or deleted post, readers learn only its removal."""

@@ -4,20 +4,22 @@ Updates come from the read-view service, this service's worker and the notificat
 those that follow closely share a message. It is the same for all, except for a member's notification count (badge). Updates
 missed while Valkey is down are not repeated, so all viewers are then disconnected, and they reconnect and reload their page.
 
-The feed also fills the `event_history`, which programs follow.
+This is web's only subscription to changes. It also fills the `event_history`, which programs follow, and invalidates the cache.
 """
 
 import asyncio
 import json
 import logging
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from itertools import islice
-from typing import Any
+from typing import Any, Protocol
 
 from django.conf import settings
-from redis.exceptions import RedisError
+from redis.asyncio.client import PubSub
+from redis.exceptions import RedisError, ResponseError
+from servicekit.runtime import change_feed
 from servicekit.runtime.valkey_async import check_subscription, client_for
 
 from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
@@ -25,14 +27,14 @@ from board_web.live.badges import CHANNEL as BADGE_CHANNEL
 from board_web.live.badges import THREADS, badges, unread_threads
 from board_web.live.changes import Changes
 from board_web.live.event_history import history
-from board_web.live.update_counter import updates
 
 log = logging.getLogger(__name__)
-# After this long without a message, the feed checks whether Valkey has failed over.
-SILENCE_SECONDS = 5.0
+# The feed checks whether Valkey has failed over after this long without a message, and between messages every _CHECK_SECONDS.
+SILENCE_SECONDS, _CHECK_SECONDS = 5.0, 0.5
 # The worker's channel for the state of the Kafka cluster (`board_web.console.snapshot_store`).
 CLUSTER_CHANNEL = "board_web:cluster"
 _POSTS_CHANNEL = "read_view:news"
+_REBUILT = change_feed.of_rebuild("read_view")
 CHANNELS = (_POSTS_CHANNEL, VIEWS_CHANNEL, CLUSTER_CHANNEL)  # Changes to posts, view counts, and the brokers' state.
 # The pause between two messages grows with the viewers, since each costs a write, from SHORTEST_SECONDS up to INTERVAL_SECONDS.
 SHORTEST_SECONDS, SECONDS_PER_VIEWER, INTERVAL_SECONDS = 0.05, 0.002, 0.5
@@ -84,10 +86,24 @@ class Viewer:
         self._messages.put_nowait(None)
 
 
+class Cache(Protocol):
+    """What the feed needs of web's cache. `board_web.caching.follower` explains the methods."""
+
+    async def run(self, subscription: PubSub) -> None: ...
+
+    def on_reply(self, reply: bytes | None) -> None: ...
+
+    def invalidate(self, groups: Collection[str]) -> None: ...
+
+    def drop_expired(self) -> None: ...
+
+
 class Feed:
     """Broadcasts the updates to all viewers, in one event loop. It calls `on_snapshot` for each new cluster snapshot."""
 
-    def __init__(self, viewers_max: int, on_snapshot: Callable[[], None] = lambda: None) -> None:
+    def __init__(self, viewers_max: int, on_snapshot: Callable[[], None] = lambda: None, cache: Cache | None = None) -> None:
+        self._cache = cache
+        self._probing: asyncio.Task[None] | None = None  # Runs the cache's side of the subscription.
         self._viewers_max = viewers_max
         self._on_snapshot = on_snapshot
         self._viewers: set[Viewer] = set()
@@ -102,45 +118,95 @@ class Feed:
         self._timer: asyncio.TimerHandle | None = None
 
     async def run(self) -> None:
-        """Process updates until cancelled, and reconnect after failures."""
+        """Process messages until cancelled, and reconnect after failures."""
         while True:
             try:
                 async with (
-                    client_for(settings.VALKEY_URL, SILENCE_SECONDS, socket_keepalive=True) as client,
+                    # Only RESP3 allows the cache's probes on a connection that has subscribed.
+                    client_for(settings.VALKEY_URL, SILENCE_SECONDS, socket_keepalive=True, protocol=3) as client,
                     client.pubsub() as subscription,
                 ):
-                    await subscription.subscribe(BADGE_CHANNEL, THREADS, *CHANNELS)
-                    while True:
-                        if (message := await subscription.get_message(timeout=SILENCE_SECONDS)) is None:
-                            await check_subscription(subscription)
-                            continue
-                        if message["channel"] == _POSTS_CHANNEL.encode():
-                            updates.increment()  # Invalidates the cached lists of posts.
-                        is_update = message["type"] == "message"  # Otherwise Valkey is confirming a subscription.
-                        if is_update and message["channel"] == THREADS.encode():
-                            unread_threads.apply(message["data"])  # Which posts a member has unread notifications about.
-                        elif is_update and message["channel"] == BADGE_CHANNEL.encode():
-                            self._on_badge(message["data"])
-                        elif is_update:
-                            self._on_update(message["data"])
-                        elif message["channel"] == CHANNELS[-1].encode():  # The last confirmation: all are subscribed.
-                            # Load the counts after subscribing, so that no change is missed in between.
-                            await badges.load()
-                            await unread_threads.load()
-                            self._begin()
+                    await subscription.subscribe(change_feed.CHANNEL, BADGE_CHANNEL, THREADS, *CHANNELS)
+                    await self._follow(subscription)
             except (RedisError, OSError, ValueError, LookupError, TypeError) as error:
                 # Valkey is down, or another release has published an update in a different format.
-                log.warning("open pages are not updated: %r", error)
-            finally:
-                updates.disconnect()  # Tells the caches that no invalidations arrive now.
+                log.warning("open pages are not updated, and requests bypass the cache: %r", error)
             await asyncio.sleep(RETRY_SECONDS)
 
-    def _begin(self) -> None:
-        """Start a new history after subscribing, and disconnect the viewers, who may have missed updates."""
+    async def _follow(self, subscription: PubSub) -> None:
+        """Handle the subscription's messages until it fails."""
+        check_at = 0.0
+        try:
+            while True:
+                message = await self._next_message(subscription)
+                if message is not None:
+                    await self._handle(message, subscription)
+                if time.monotonic() >= check_at:
+                    check_at = time.monotonic() + _CHECK_SECONDS
+                    await check_subscription(subscription)  # A replaced primary still answers, but has no new changes.
+                    if self._cache is not None:
+                        self._cache.drop_expired()
+        finally:
+            await self._stop_probing()
+
+    async def _next_message(self, subscription: PubSub) -> Json | None:
+        try:
+            message: Json | None = await subscription.get_message(timeout=SILENCE_SECONDS)
+        except ResponseError:
+            if self._probing is None:  # Otherwise Valkey has only refused a probe, and the subscription still works.
+                raise
+            return {"type": "pong", "data": None}
+        return message
+
+    async def _handle(self, message: Json, subscription: PubSub) -> None:
+        if message["type"] == "message":
+            self._on_message(message["channel"].decode(), message["data"])
+        elif message["type"] == "pong" and self._cache is not None:
+            self._cache.on_reply(message["data"])
+        else:  # Valkey confirms each channel, also when redis-py has reconnected by itself.
+            await self._stop_probing()
+            if message["channel"] == CHANNELS[-1].encode():
+                await self._begin(subscription)
+
+    def _on_message(self, channel: str, data: bytes) -> None:
+        if channel == change_feed.CHANNEL:
+            self._on_groups(change_feed.decode(data))
+        elif channel == THREADS:
+            unread_threads.apply(data)  # Which posts a member has unread notifications about.
+        elif channel == BADGE_CHANNEL:
+            self._on_badge(data)
+        else:
+            self._on_update(data)
+
+    async def _begin(self, subscription: PubSub) -> None:
+        """Start anew after subscribing, because messages may have been missed."""
+        # Load the counts after subscribing, so that no change is missed in between.
+        await badges.load()
+        await unread_threads.load()
+        self._restart_histories()
+        self.end()
+        if self._cache is not None:
+            self._probing = asyncio.create_task(self._cache.run(subscription))
+
+    async def _stop_probing(self) -> None:
+        if (probing := self._probing) is not None:
+            self._probing = None
+            probing.cancel()
+            await asyncio.wait([probing])
+
+    def _on_groups(self, groups: list[str]) -> None:
+        if self._cache is not None:
+            self._cache.invalidate(groups)
+        if _REBUILT in groups:  # The new projection may have events that were never announced.
+            self._restart_histories()
+
+    def _restart_histories(self) -> None:
+        """Make all who follow changes reload. Viewers are disconnected, and learn that when they reconnect."""
         self._changes = Changes(time.monotonic())
         self._unsent.clear()
         history.restart()
-        self.end()
+        for viewer in self._viewers:
+            viewer.end()
 
     def end(self) -> None:
         for viewer in self._viewers:
@@ -155,8 +221,6 @@ class Feed:
             history.record(update, event)
         elif "version" in update:  # During an upgrade, an older read-view does not name its events.
             history.restart()
-        if "version" in update:
-            updates.note_version(update["id"], update["version"])
         if "brokers" in update:
             if self._brokers_expiry is not None:
                 self._brokers_expiry.cancel()

@@ -18,17 +18,18 @@ from servicekit.envelope import format_time
 from servicekit.ids import is_imported
 from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime import change_feed
 
 from board_web.accounts.models import User
+from board_web.caching.follower import follower
 from board_web.clients.board import SHORT_VIEW
 from board_web.clients.http import Refused, ask
-from board_web.live.update_counter import updates
 from board_web.visits.recording import visits
 
 log = logging.getLogger(__name__)
 UNREAD_FOR = timedelta(days=7)
 NEWEST_MAX = 100
-# The cache is reloaded this soon after an update, and every RELOAD_SECONDS, because a repair sends no update.
+# The cache is reloaded this soon after read-view has changed, and every RELOAD_SECONDS in case the feed of changes is down.
 CHECK_SECONDS, RELOAD_SECONDS = 2.0, 60.0
 
 
@@ -44,6 +45,10 @@ class NewestPosts:
 
     def __init__(self) -> None:
         self.posts: list[Post] = []
+        self._is_outdated = True
+
+    def mark_outdated(self) -> None:
+        self._is_outdated = True
 
     def load(self) -> None:
         """Fetch the newest posts from the read-view service. Raises Refused or Unavailable if that fails."""
@@ -52,16 +57,15 @@ class NewestPosts:
         self.posts = [Post(int(post["id"]), post["board_id"], post["writer_id"], post["created_at"]) for post in items]
 
     def run(self) -> None:
-        loaded_mark, due = None, 0.0
+        due = 0.0
         while True:
             time.sleep(CHECK_SECONDS)
-            mark = None if updates.mark is None else updates.edits  # None without a subscription to live updates.
-            if mark != loaded_mark or time.monotonic() >= due:
-                due = time.monotonic() + RELOAD_SECONDS
+            if self._is_outdated or time.monotonic() >= due:
+                self._is_outdated, due = False, time.monotonic() + RELOAD_SECONDS
                 try:
                     self.load()
-                    loaded_mark = mark
                 except (Refused, Unavailable) as error:
+                    self._is_outdated = True
                     log.debug("the counts of unread posts stay as they were: %s", error)
                 except Exception:
                     log.exception("the newest posts were not loaded")
@@ -72,6 +76,7 @@ newest = NewestPosts()
 
 def follow() -> None:
     """Start the thread that keeps the cache up to date."""
+    follower.watch(change_feed.of_projection("read_view"), newest.mark_outdated)
     threading.Thread(target=newest.run, name="newest posts", daemon=True).start()
 
 

@@ -1,4 +1,4 @@
-"""Assembles web's layers around Django: static files, live updates, the API gateway, uploads, and the views in threads.
+"""Assembles web's layers around Django: static files, live updates, the cache, the API gateway, uploads and the views.
 
 They are ASGI because open event streams (`board_web.live`) must not hold a thread each. The views themselves are synchronous.
 """
@@ -15,6 +15,8 @@ from servicekit.rest.serving.asgi import Application
 from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
 from board_web.accounts import revoking
+from board_web.caching.follower import follower
+from board_web.caching.layer import ResponseCache
 from board_web.gateway.forwarding import Gateway
 from board_web.live.feed import Feed
 from board_web.live.pages import Pages
@@ -46,11 +48,11 @@ class Layers:
         startup.start()
         revoking.load_if_unknown()
         pages = Pages(RequestThreads(views, PAGE_THREADS).render, PAGE_VIEWERS_MAX)  # Re-renders open console pages.
-        feed = Feed(VIEWERS_MAX, pages.wake_up)  # Broadcasts post updates from Valkey to the open pages.
+        feed = Feed(VIEWERS_MAX, pages.wake_up, follower)  # Passes the changes from Valkey to the open pages and the cache.
         self.followers = (feed, Presence(feed), pages)  # `Presence` tells the worker that pages are open.
         # Each layer passes on what is not its own.
         self.gateway = Gateway(Uploads(RequestThreads(views)))
-        inner = CrossOrigin(Streams(self.gateway, feed, pages))
+        inner = CrossOrigin(Streams(ResponseCache(self.gateway), feed, pages))
         self.application: Application = ServeStaticASGI(
             RefuseProxies(inner) if settings.DEBUG else inner,
             root=None if settings.DEBUG else settings.STATIC_ROOT,

@@ -1,0 +1,47 @@
+"""Keeps what all readers share in the store, so that a member's request only has to add the member's own marks.
+
+Guests do not use it. Their whole responses are cached, and one that was made from an entry here could get twice as old.
+"""
+
+import json
+import time
+from collections.abc import Collection, Hashable
+
+from django.http import HttpRequest
+
+from board_web.accounts.models import User
+from board_web.caching.follower import follower
+from board_web.caching.keys import NO_CACHE_HEADERS
+from board_web.caching.store import Entry, store
+from board_web.clients import reader
+
+
+class Shared:
+    """One request's access to the entry with this key. Create it before the request asks any service for the entry's content.
+
+    Only readers who may read the same boards share an entry, and staff share none with members. A value must be JSON. It is
+    stored encoded, so each reader gets a copy that they may change.
+    """
+
+    def __init__(self, request: HttpRequest, user: User | None, key: Hashable, groups: Collection[str]) -> None:
+        self._requested_at = time.monotonic()
+        self._groups = groups
+        self._user = user
+        has_no_cache = any(name.decode() in request.headers for name in NO_CACHE_HEADERS)
+        self._is_used = user is not None and store.is_active and not has_no_cache
+        self._key = (key, reader.scope().cache_key, user is not None and user.is_staff)
+
+    def get(self) -> object | None:
+        """Return a copy of the shared value, or None if it has to be made."""
+        if not self._is_used or not store.has(self._key):
+            return None
+        follower.catch_up_in_thread()
+        entry = store.get(self._key)
+        return None if entry is None else json.loads(entry.value)
+
+    def put(self, value: object) -> None:
+        """Share a value. It must have nothing that only this reader may see."""
+        if self._is_used and self._user is not None:
+            encoded = json.dumps(value)
+            size = len(encoded) + len(repr(self._key))
+            store.put(self._key, Entry(encoded, size, self._groups, self._requested_at, client=self._user.id))
