@@ -6,9 +6,11 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.renderers import JSONRenderer
 from rest_framework.request import Request
 from servicekit.rest.parsing import query_of
+from servicekit.runtime import change_feed
 
 from board_web.accounts.models import User
 from board_web.app_api import thread_output
+from board_web.caching.guest_pages import share_with_guests
 from board_web.caching.hot_posts import PageView
 from board_web.clients import board
 from board_web.pages import thread_reading
@@ -39,11 +41,9 @@ class ThreadView(ReaderView):
         thread = thread_reading.for_reader(article, comments, user)
         if user is None:
             article["liked"] = False
-            response = cache.page_for_guest(thread.guest_cache_key(), lambda: _render(thread, None))
-        else:
-            response = _render(thread, user)
+        response = _render(thread, user)
         response["Content-Type"] = JSONRenderer.media_type
-        return response
+        return share_with_guests(request._request, response, change_feed.of_subject(article_id))
 
 
 def _render(thread: thread_reading.Thread, user: User | None) -> HttpResponse:

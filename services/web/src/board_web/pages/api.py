@@ -15,6 +15,7 @@ from servicekit.rest.fields import ID, IdField
 from servicekit.rest.pagination import CursorField, PageQuery
 from servicekit.rest.parsing import query_of
 
+from board_web.caching.guest_pages import LIST_GROUPS, share_with_guests
 from board_web.clients import board
 from board_web.clients.http import Refused
 from board_web.counting.reading import readers
@@ -111,7 +112,7 @@ class HomeView(ReaderView):
         """
         query = query_of(request, HomeQuery)
         home = lists.home_lists(reader_of(request._request), query["page_size"], query["sort"], query["cursor"])
-        return Response(HomeOutput(home).data)
+        return share_with_guests(request._request, Response(HomeOutput(home).data), *LIST_GROUPS)
 
 
 class ViewsView(ReaderView):

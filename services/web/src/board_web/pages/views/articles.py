@@ -17,10 +17,11 @@ from django.template.loader import render_to_string
 from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime import change_feed
 
 from board_web.accounts.models import User
 from board_web.caching import hot_posts
-from board_web.caching.guest_pages import cache_key
+from board_web.caching.guest_pages import share_with_guests
 from board_web.clients import board
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Article, Comment, ThreadPage
@@ -87,9 +88,8 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     }
     if settings.SESSION_COOKIE_NAME in request.COOKIES:  # `clear_thread` marks the notifications about this post as read.
         return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
-    # Visitors without a session share the rendered page, as long as the view count and the authors' names and avatars are equal.
-    page_key = cache_key(request), thread.guest_cache_key()
-    return page_cache.page_for_guest(page_key, lambda: render(request, "pages/article.html", context))
+    groups = change_feed.of_subject(article_id), change_feed.of_document("read_view", "article", article_id)
+    return share_with_guests(request, render(request, "pages/article.html", context), *groups, view_of=article_id)
 
 
 def _participants(texts: list[Article | Comment]) -> list[Article | Comment]:
