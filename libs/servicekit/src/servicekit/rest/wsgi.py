@@ -2,7 +2,8 @@
 
 from typing import TYPE_CHECKING
 
-from django.core import wsgi
+from django import db
+from django.core import signals, wsgi
 from django.core.exceptions import ImproperlyConfigured
 
 from servicekit.db.pooled import use_pools
@@ -11,6 +12,8 @@ from servicekit.runtime.project import valkey_url
 
 if TYPE_CHECKING:
     from servicekit.rest.headers import Application
+
+NO_DATABASE = "django.db.backends.dummy"  # Django puts this engine in place of an empty setting DATABASES.
 
 
 def get_wsgi_application() -> "Application":
@@ -29,6 +32,7 @@ def prepared(application: "Application") -> "Application":
     from servicekit.rest import headers, identity  # noqa: PLC0415 - the REST framework needs Django to be set up first
 
     use_pools()
+    _skip_database_signals_if_unused()
     identity.public_key()
     kafka_config.client_file()
     if (url := valkey_url()) and (faults := valkey_requirements.wrong_settings(url)):
@@ -36,3 +40,11 @@ def prepared(application: "Application") -> "Application":
     bounded = headers.bounded(application)
     vars(bounded)["is_prepared"] = True
     return bounded
+
+
+def _skip_database_signals_if_unused() -> None:
+    """Django checks its database connections before and after each request, even in a service that has no database."""
+    if all(database["ENGINE"] == NO_DATABASE for database in db.connections.settings.values()):
+        signals.request_started.disconnect(db.reset_queries)
+        signals.request_started.disconnect(db.close_old_connections)
+        signals.request_finished.disconnect(db.close_old_connections)
