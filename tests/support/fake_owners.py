@@ -14,6 +14,8 @@ from board_rules.excerpts import excerpt
 from event_histories import History
 from local_http import LocalHTTPServer
 
+LIKERS_PAGE_SIZE = 2
+
 
 @dataclass(frozen=True)
 class Asked:
@@ -65,6 +67,8 @@ class FakeOwners:
         if asked.path.endswith("/likes/me"):
             article_id = asked.path.split("/")[3]
             return {"article_id": article_id, "liked": (article_id, asked.authorization) in self.likes}
+        if asked.path.endswith("/likers"):
+            return _liker_page(self.histories[asked.path.split("/")[4]], int(query.get("cursor", 0)))
         if asked.path in ("/v1/articles/slice", "/v1/articles/total"):
             return self._slice(query)
         if asked.path == "/v1/comments":
@@ -156,6 +160,19 @@ def comment_count(history: History) -> dict[str, Any]:
         "comment_version": history.comment_version,
         "last_comment_at": max(written, default=None),
     }
+
+
+def likers_of(history: History) -> set[str]:
+    """The ids of the users who like the article."""
+    last_events = {event.data["user_id"]: event.type for event in history.article_events if "user_id" in event.data}
+    return {user_id for user_id, event_type in last_events.items() if event_type == "article.liked"}
+
+
+def _liker_page(history: History, after_id: int) -> dict[str, Any]:
+    """The response of /v1/internal/articles/ID/likers."""
+    following = sorted((user_id for user_id in likers_of(history) if int(user_id) > after_id), key=int)
+    items = following[:LIKERS_PAGE_SIZE]
+    return {"items": items, "next_cursor": items[-1] if items != following else None, "like_version": history.like_version}
 
 
 def _thread(history: History) -> dict[str, Any]:

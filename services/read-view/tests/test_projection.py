@@ -28,12 +28,19 @@ def apply(document: Document | None, event: Envelope) -> Document:
 
 
 def document(events: list[Envelope]) -> Document:
-    """Apply the events in this order to an empty document, and return the result."""
+    """Apply the events in this order to an empty document, and return the result.
+
+    It lacks the likers, which are known only if their events come in order (see `test_likers.py`).
+    """
     found: Document | None = None
     for event in events:
         found = apply(found, event)
     assert found is not None
-    return found
+    return without_likers(found)
+
+
+def without_likers(found: Document) -> Document:
+    return {name: part for name, part in found.items() if name != "entries"}
 
 
 def places(likes: int, active_ms: int) -> dict[str, int]:
@@ -80,7 +87,7 @@ def test_service_responses_between_events_do_not_change_the_final_document(data:
         if data.draw(st.booleans()):
             found = projection.take_responses(found, *data.draw(st.sampled_from(responses)))
         found = apply(found, event)
-    assert projection.take_responses(found, *data.draw(st.sampled_from(responses))) == document(history.events)
+    assert without_likers(projection.take_responses(found, *data.draw(st.sampled_from(responses)))) == document(history.events)
 
 
 @given(histories())

@@ -199,3 +199,21 @@ def _newest(query: QuerySet[Article], before_id: int | None, limit: int) -> Quer
 
 def is_liked(*, article_id: int, user_id: int) -> bool:
     return bool(rows("SELECT 1 FROM article_like WHERE article_id = %s AND user_id = %s", article_id, user_id))
+
+
+def liker_page(article_id: int, *, after_id: int, limit: int) -> tuple[int, list[int]]:
+    """Return an article's `like_version`, and the ascending ids above `after_id` of the users who like it at that version.
+
+    Raises NotFound if there is no such article.
+    """
+    # One statement reads one snapshot, so no like can come between the version and the ids.
+    sql = """
+        SELECT article.like_version, page.user_id FROM article
+        LEFT JOIN (SELECT user_id FROM article_like WHERE article_id = %s AND user_id > %s ORDER BY user_id LIMIT %s) page ON TRUE
+        WHERE article.id = %s ORDER BY page.user_id
+    """
+    found = rows(sql, article_id, after_id, limit, article_id)
+    if not found:
+        raise NotFound(f"article not found: {article_id}")
+    like_version, _ = found[0]
+    return like_version, [user_id for _, user_id in found if user_id is not None]

@@ -12,6 +12,7 @@ from types import EllipsisType
 from typing import Any
 
 from board_events.fields import POST_ATTRIBUTES, POST_TEXTS, Poll, post_attributes, post_texts
+from board_rules import like_versions
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from board_rules.posting import limits
@@ -333,6 +334,8 @@ def like_store(article: Article, user_id: int, *, liked: bool) -> bool:
         article.like_count += 1 if liked else -1
         article.like_version += 1
         article.save(update_fields=["like_count", "like_version"])
+        # This precedes `publish`, whose note empties the caches, so that no read fills them again without knowing of the like.
+        like_versions.note_after_commit(article.id, article.like_version)
         publish(events.like_changed(article, user_id, liked=liked), time=now())
     return changed
 

@@ -6,7 +6,7 @@ from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from article.api import articles, audiences, boards, cursors, deletion_policy, moderation, polls, slices, writers
+from article.api import articles, audiences, boards, cursors, deletion_policy, likers, moderation, polls, slices, writers
 
 register_converter(IdConverter, "id")
 
@@ -39,5 +39,6 @@ urlpatterns = [
     path("v1/reading", declare(Rule.OPEN, audiences.PolicyView.as_view())),
     path("v1/reading/articles", declare(Rule.OPEN, audiences.AudiencesView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),
+    path("v1/internal/articles/<id:article_id>/likers", declare(Rule.STAFF, likers.LikersView.as_view())),
     path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view(may_read=may_read_post))),
 ]

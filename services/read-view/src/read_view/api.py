@@ -17,11 +17,13 @@ from board_rules.reading.routes import credentials_of, scope_of
 from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
+from rest_framework.authentication import get_authorization_header
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest import etags
 from servicekit.rest.fields import ID, IdField, IdsField
+from servicekit.rest.identity import caller_of_header
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField
 from servicekit.rest.parsing import query_of
 from servicekit.rest.problems import NotFound
@@ -32,7 +34,7 @@ from read_view.projection import NEW, SORTS
 
 EVICTED = "X-Evicted-Below"  # Articles with lower ids may have been evicted from Valkey.
 SOURCE, VERSION, AGE, LAG = "X-Source", "X-Version", "X-Projection-Age-Ms", "X-Projection-Lag-Ms"
-ANYTHING = "*/*"
+ANYTHING, JSON = "*/*", "application/json"
 T = TypeVar("T", bound=HttpResponseBase)
 
 
@@ -125,15 +127,14 @@ class ArticleQuery(serializers.Serializer[Any]):
 
 
 class ReadingView(APIView):
-    """An APIView that skips DRF's request handling for a plain GET without a token.
+    """An APIView that skips DRF's request handling for a GET that accepts JSON.
 
     Authentication, content negotiation and DRF's request wrapper cost more than reading the projection. On this fast path `get`
-    receives Django's own HttpRequest. Errors still go through DRF's exception handler.
+    receives Django's own HttpRequest. `scope_of` refuses an invalid token. Errors still go through DRF's exception handler.
     """
 
     def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
-        headers = request.META
-        if request.method != "GET" or "HTTP_AUTHORIZATION" in headers or headers.get("HTTP_ACCEPT", ANYTHING) != ANYTHING:
+        if request.method != "GET" or request.META.get("HTTP_ACCEPT", ANYTHING) not in (ANYTHING, JSON):
             return super().dispatch(request, *args, **kwargs)
         try:
             response: HttpResponseBase = self.get(request, *args, **kwargs)  # type: ignore[attr-defined]
@@ -188,11 +189,11 @@ class ArticleView(ReadingView):
     @extend_schema(parameters=[ArticleQuery, etags.ETAG], responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> HttpResponse:
         versions = query_of(request, ArticleQuery)
-        # DRF has already refused an invalid token. A valid one is passed on to the article service.
-        authorization = request.headers.get("Authorization")
         scope = scope_of(request)
+        reader = caller_of_header(get_authorization_header(request))
+        member = {} if reader is None else {"reader_id": reader.id, "authorization": request.META["HTTP_AUTHORIZATION"]}
         if scope.readable([article_id]):
-            result = selectors.article_get(str(article_id), authorization=authorization, **versions)
+            result = selectors.article_get(str(article_id), **member, **versions)
             if scope.may_read_board(result.body["board_id"]):
                 return _caching.offer_article(_respond(request, result), result, scope)
         raise NotFound(f"article not found: {article_id}")
@@ -223,7 +224,7 @@ def _respond(request: HttpRequest | Request, result: results.Result) -> HttpResp
     if tag in request.META.get("HTTP_IF_NONE_MATCH", ""):
         response: HttpResponse = HttpResponseNotModified()
     else:
-        response = HttpResponse(content, content_type="application/json")
+        response = HttpResponse(content, content_type=JSON)
     response["ETag"] = tag
     if "version" in result.body:
         response[VERSION] = str(result.body["version"])

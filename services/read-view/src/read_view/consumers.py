@@ -11,6 +11,7 @@ from django.conf import settings
 from servicekit.consuming import ConsumerGroup, DocumentProjection
 from servicekit.envelope import Envelope
 
+from read_view import likers
 from read_view.documents import Account, Content, Document
 from read_view.projection import (
     SHAPE,
@@ -57,7 +58,8 @@ def moderated(document: Document, event: Envelope[article.Moderated]) -> Documen
 @group.handles(article.UNLIKED)
 @group.handles(article.LIKES_COUNTED)
 def liked(document: Document, event: Envelope[article.Likes]) -> Document:
-    return take_likes(document, event.data["like_count"], event.data["like_version"])
+    counted = take_likes(document, event.data["like_count"], event.data["like_version"])
+    return likers.take_event(counted, event)
 
 
 @group.handles(comment.CREATED)
@@ -98,4 +100,14 @@ def _describe(event: Envelope) -> dict[str, str]:
 # After each handler, `change` computes the document's places in the lists, and `live_update` the message for open pages.
 # The text is stored apart, under a key of its own. Raise SHAPE when you add a handler, and merge its part in
 # `projection.take_responses` too, because the periodic comparison removes what the owning services' responses do not imply.
-PROJECTION = DocumentProjection(SHAPE, group.handlers, change, apart=(TEXT,), tell=live_update, describe=_describe, group=group)
+PROJECTION = DocumentProjection(
+    SHAPE,
+    group.handlers,
+    change,
+    apart=(TEXT,),
+    tell=live_update,
+    describe=_describe,
+    entry_keys=likers.entry_keys,
+    lazy_entries=True,
+    group=group,
+)

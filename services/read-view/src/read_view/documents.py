@@ -5,7 +5,7 @@ A document consists of parts, and each part has a version of its own:
     {"content": {"version": 3, "title": ...}, "text": {"version": 3, ...}, "likes": {"version": 8, "count": 6}, ...}
 """
 
-from typing import Literal, TypedDict
+from typing import Any, Literal, TypedDict
 
 from board_events.fields import PostAttributes
 
@@ -65,6 +65,7 @@ class Document(TypedDict, total=False):
     last_comment: Part  # Its version is the time of the newest visible comment, in milliseconds.
     moderation: Moderation  # An article that never was locked or pinned has none.
     account: Account
+    entries: dict[str, Any]  # Who likes the article (see `likers`). It has no version, and only the needed entries are loaded.
 
 
 PartName = Literal["content", "text", "writer", "likes", "comments", "last_comment", "moderation", "account"]

@@ -30,6 +30,7 @@ from servicekit.runtime import crash_points
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 
 from read_view import projection
+from read_view._liker_loading import LikerLoader
 from read_view.documents import Document
 
 log = logging.getLogger(__name__)
@@ -68,6 +69,7 @@ class OwningServices:
 
     def __init__(self, store: ProjectionStore) -> None:
         self._store = store
+        self.liker_loader = LikerLoader(store)
         self._neighbours = Neighbours(CONNECTIONS)
         self._pool = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="owner")
         self._slots = threading.BoundedSemaphore(WAITING_MAX)

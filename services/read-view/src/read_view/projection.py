@@ -19,11 +19,12 @@ from servicekit.consuming.comparing import OwnerResponses
 from servicekit.envelope import format_time
 from servicekit.ids import is_imported
 
+from read_view import likers
 from read_view.documents import Content, Counter, Document, Moderation, Part, PartName, Text, Writer
 
 # The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
 # when you change the parts or the indexes, or add a handler; a new text or attribute of articles raises the sum by itself.
-SHAPE = 10 + len(OPTIONAL_POST_TEXTS) + len(POST_ATTRIBUTES)
+SHAPE = 11 + len(OPTIONAL_POST_TEXTS) + len(POST_ATTRIBUTES)
 ARTICLE, USER = "article", "user"
 # The names of some parts of a `Document`.
 TEXT: Final = "text"
@@ -174,10 +175,11 @@ def ends_before(article: dict[str, Any]) -> bool:
 def change(document: Document) -> Change:
     """Return the document with its score in each index (a sorted set in Valkey). The score None removes it from an index.
 
-    So a deleted article leaves all lists. An article of which only counts are known is in none yet.
+    So a deleted or hidden article leaves all lists. An article of which only counts are known is in none yet. The ids of its
+    likers are erased with the article, and also when they are out of step with its count.
     """
     if not is_known(document):
-        return Change(document)
+        return Change(document, drops_entries=likers.are_out_of_step(document))
     content = document["content"]
     scores = dict.fromkeys(SORTS) if is_deleted(document) else {sort: score(document, sort) for sort in SORTS}
     lists = (f"board:{content['board_id']}", ALL_BOARDS)
@@ -187,7 +189,7 @@ def change(document: Document) -> Change:
     if MODERATION in document:
         for board_id in (content["board_id"], None):
             places[pinned_index(board_id)] = scores[NEW] if document[MODERATION]["pinned"] else None
-    return Change(document, places)
+    return Change(document, places, drops_entries=is_deleted(document) or likers.are_out_of_step(document))
 
 
 def index(listed: str, sort: str) -> str:  # The name of the sorted set for a list, such as "board:3", in a sort order.

@@ -12,15 +12,17 @@ last comment (ACTIVE) or likes (LIKED). `fallback` explains a read's `cutoff` an
 import logging
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Any
 
 from board_events.topics import ARTICLE_TOPIC, PARTITIONS
+from board_rules import like_versions
 from board_rules.reading.policy import Scope
 from rest_framework import status
 from rest_framework.exceptions import APIException
-from servicekit.consuming.reads import may_be_evicted
+from servicekit.consuming.reads import ReadResult, may_be_evicted
 from servicekit.rest.problems import NotFound, Unavailable
 
-from read_view import fallback, projection
+from read_view import fallback, likers, projection
 from read_view._confirming import confirm_article
 from read_view.documents import Document
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, NEW
@@ -76,6 +78,7 @@ def article_get(
     at_least: int = 0,
     moderation_at_least: int = 0,
     authorization: str | None = None,
+    reader_id: int | None = None,
     liked_known_at: int | None = None,
 ) -> Result:
     """Return one article with its text and its counts.
@@ -83,53 +86,81 @@ def article_get(
     If the projection lacks it, or has lower versions than `at_least` and `moderation_at_least`, the owning services are asked. If
     they are down, the result can have lower versions than those requested. The copy of a lagging projection is confirmed.
 
-    `authorization` is the reader's Authorization header. With it, `liked` says whether the reader likes the article, which takes
-    a request to the article service. A caller who has `liked` from an earlier response can pass that response's `like_version` as
-    `liked_known_at`. If the version is still the same, the request is skipped and `liked` is None. It is also None if the request
-    fails or is slow.
+    `authorization` is a member's Authorization header, and `reader_id` that member's id. With them, `liked` says whether the
+    reader likes the article. If the projection does not know, the article service is asked, and `liked` is None if that fails or
+    is slow. A caller who has `liked` from an earlier response can pass that response's `like_version` as `liked_known_at`. If the
+    version is still the same, `liked` is None.
 
     Raises Missing if there is no such article, Deleted if it is deleted or hidden, and Unavailable if the projection lacks its
     text and the article service does not respond.
     """
-    # This request runs in another thread while the projection is read.
-    future = (
-        owning_services().request_liked(article_id, authorization)
-        if authorization is not None and liked_known_at is None
-        else None
-    )
-    versions = {"content": at_least, projection.MODERATION: moderation_at_least}
     with unavailable_if_valkey_is_down():
-        read = projection_store().read(ARTICLE, [article_id], reference=WRITER, whole=True)
-        article, source = read.found[0], PROJECTION
-        needs_owner = read.is_full or not _can_serve(article.document, versions)
-        if needs_owner:
-            article, source = fallback.fetch(article, versions)
+        read = _read_article(article_id, reader_id)
+        result = _article_result(read, {"content": at_least, projection.MODERATION: moderation_at_least})
+    if authorization is None or liked_known_at == result.body["like_version"]:
+        return result
+    is_from_current_projection = result.reuse is Reuse.UNTIL_CHANGED
+    liked = _projected_like(read, reader_id) if is_from_current_projection and reader_id is not None else None
+    if liked is not None:
+        # All members get the same response for an article that nobody likes.
+        return Result(result.body | {"liked": liked}, result.provenance, result.reuse, is_personal=result.body["like_count"] > 0)
+    liked = owning_services().wait_for_liked(owning_services().request_liked(article_id, authorization))
+    reuse = Reuse.NEVER if liked is None or result.reuse is Reuse.NEVER else Reuse.BRIEFLY
+    return Result(result.body | {"liked": liked}, result.provenance, reuse, is_personal=True)
+
+
+def _read_article(article_id: str, reader_id: int | None) -> ReadResult:
+    """Read the article, its writer and, for a member, all that `_projected_like` needs, in one round trip."""
+    store = projection_store()
+    if reader_id is None:
+        return store.read(ARTICLE, [article_id], reference=WRITER, whole=True)
+    entries = (likers.STATE, str(reader_id))
+    version_key = like_versions.key_of(article_id)
+    return store.read(ARTICLE, [article_id], reference=WRITER, whole=True, entries=entries, extra_key=version_key)
+
+
+def _article_result(read: ReadResult, versions: dict[str, int]) -> Result:
+    """Build what all readers of an article get, and ask the owning services if the projection is not enough."""
+    article, source = read.found[0], PROJECTION
+    needs_owner = read.is_full or not _can_serve(article.document, versions)
+    if needs_owner:
+        article, source = fallback.fetch(article, versions)
     provenance = provenance_of(source, read)
     # An evicted article gets no tombstone, so ask the article service whether it is deleted (410) or never existed (404).
-    if article.document is None and not (may_be_evicted(article_id, read.cutoff) and owning_services().gone([article_id])):
-        raise Missing(article_id, provenance)
+    if article.document is None and not (may_be_evicted(article.id, read.cutoff) and owning_services().gone([article.id])):
+        raise Missing(article.id, provenance)
     if article.document is None or projection.is_deleted(article.document):
-        raise Deleted(article_id, provenance)
+        raise Deleted(article.id, provenance)
     body = summary_of(article, article.document)
     del body["excerpt"]
-    body["content"] = projection.text(article.document)
-    body["may_be_stale"] = False
+    body |= {"content": projection.text(article.document), "may_be_stale": False, "liked": None}
     if source == PROJECTION and provenance.needs_confirming:
-        confirmed_body = confirm_article(body)
-        if confirmed_body is None:
-            raise Deleted(article_id, replace(provenance, source=OWNER))
-        if confirmed_body["version"] != body["version"]:
-            provenance = replace(provenance, source=OWNER)
-        body = confirmed_body
-    # The likes have changed since the caller's earlier response, so the request that was skipped above is needed after all.
-    if authorization is not None and liked_known_at not in (None, body["like_version"]):
-        future = owning_services().request_liked(article_id, authorization)
-    body["liked"] = owning_services().wait_for_liked(future) if future is not None else None
-    if body["may_be_stale"] or (future is not None and body["liked"] is None):
-        return Result(body, provenance, Reuse.NEVER)
-    has_asked = needs_owner or provenance.needs_confirming or future is not None
-    reuse = Reuse.BRIEFLY if has_asked or provenance.is_off_feed else Reuse.UNTIL_CHANGED
-    return Result(body, provenance, reuse, is_personal=future is not None)
+        return _confirmed(body, provenance)
+    return Result(body, provenance, Reuse.BRIEFLY if needs_owner or provenance.is_off_feed else Reuse.UNTIL_CHANGED)
+
+
+def _confirmed(body: dict[str, Any], provenance: Provenance) -> Result:
+    confirmed_body = confirm_article(body)
+    if confirmed_body is None:
+        raise Deleted(body["id"], replace(provenance, source=OWNER))
+    if confirmed_body["version"] != body["version"]:
+        provenance = replace(provenance, source=OWNER)
+    return Result(confirmed_body, provenance, Reuse.NEVER if confirmed_body["may_be_stale"] else Reuse.BRIEFLY)
+
+
+def _projected_like(read: ReadResult, reader_id: int) -> bool | None:
+    """Return whether the reader likes the article, or None if the projection does not know. Missing likers are then loaded."""
+    [article] = read.found
+    counts = projection.counts(article.document or {})
+    noted_version = int(read.extra or 0)
+    if noted_version > counts["like_version"]:  # The event of a like is on its way, and it may be the reader's.
+        return None
+    if counts["like_count"] == 0:
+        return False
+    if likers.are_known(article):
+        return str(reader_id) in article.entries
+    owning_services().liker_loader.request(article.id)
+    return None
 
 
 def _can_serve(document: Document | None, versions: dict[str, int]) -> bool:

@@ -11,6 +11,7 @@ from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
 
 from read_view import projection
+from read_view._liker_loading import drop_wrong
 
 log = logging.getLogger(__name__)
 # How many articles keep their whole text in Valkey. An older text is fetched from the article service when somebody reads it.
@@ -30,7 +31,7 @@ def compare() -> None:
     store = live_store()
     # A function that tells whether the projection has caught up with Kafka, so that mere lag is not taken for a difference.
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)
-    Comparison(store, projection.ARTICLE, projection, owners, log_is_read).run()
+    Comparison(store, projection.ARTICLE, projection, owners, log_is_read, check_entries=partial(drop_wrong, store)).run()
 
 
 @shared_task

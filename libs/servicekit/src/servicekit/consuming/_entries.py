@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from redis import Redis
 
 from servicekit.consuming._transaction import BufferedTransaction
-from servicekit.consuming.reads import Document
+from servicekit.consuming.reads import Document, parse_entries
 
 PART = "entries"
 # Names the entries that one event needs, given the document with those that are loaded so far.
@@ -44,22 +44,13 @@ def load_all(client: Redis, documents: Mapping[str, Document | None]) -> None:
 
 
 def _add(document: Document, texts: Mapping[str, str | None]) -> None:
-    """Parse stored entries into the document, in place. A damaged one counts as missing, so that it can be repaired."""
-    for name, text in texts.items():
-        if text is None:
-            continue
-        try:
-            entry = json.loads(text)
-        except ValueError:
-            continue
-        document.setdefault(PART, {})[name] = entry
+    """Parse stored entries into the document, in place."""
+    if entries := parse_entries(texts.items()):
+        document.setdefault(PART, {}).update(entries)
 
 
 def write(transaction: BufferedTransaction, key: str, before: Document, after: Document) -> None:
-    """Store the changed entries. Those that were not loaded stay, unless the document is deleted."""
-    if not after:
-        transaction.delete(key)
-        return
+    """Store the changed entries. Those that were not loaded stay."""
     old, new = before.get(PART, {}), after.get(PART, {})
     for name, entry in new.items():
         if entry != old.get(name):

@@ -137,11 +137,21 @@ class Comparison:
     """One run of the comparison for the documents of one `kind` (a type of aggregate, such as "article")."""
 
     def __init__(
-        self, store: ProjectionStore, kind: str, rules: Rules, origins: Sequence[OwnerEndpoint], log_is_read: Callable[[], bool]
+        self,
+        store: ProjectionStore,
+        kind: str,
+        rules: Rules,
+        origins: Sequence[OwnerEndpoint],
+        log_is_read: Callable[[], bool],
+        *,
+        check_entries: Callable[[Sequence[str]], None] = lambda ids: None,
     ) -> None:
-        """`origins` are the endpoints to compare with. `log_is_read` says whether the projection has applied the whole log."""
+        """`origins` are the endpoints to compare with. `log_is_read` says whether the projection has applied the whole log.
+
+        `check_entries` is for a store with `lazy_entries`, which are not compared. It gets the ids of the correct documents.
+        """
         self._store, self._kind, self._rules, self._endpoints = store, kind, rules, origins
-        self._log_is_read = log_is_read
+        self._log_is_read, self._check_entries = log_is_read, check_entries
         self._neighbours = Neighbours(1, as_service=True)  # An HTTP client with one connection, which may read private posts.
         self._bookmark = Bookmark()
         self._deferred: list[Difference] = []  # Parts that are older than the owner's data. Their events may be in flight.
@@ -233,6 +243,7 @@ class Comparison:
                     correct_documents[aggregate_id] = self._rules.change(document)
             for aggregate_id in self._store.misplaced(self._kind, correct_documents):
                 self._repair(Difference(aggregate_id))
+            self._check_entries(list(correct_documents))
             self._report.compared += len(page)
 
     def _repair_or_defer(self, differences: Sequence[Difference]) -> None:

@@ -37,6 +37,7 @@ class DocumentProjection:
     - `entry_keys` is for state that grows, such as a row for each comment. Keep that in the dict `document["entries"]`, beside
       at least one other part, and name here the keys that an event's handler reads or writes. Only those are loaded. The function
       is called again once they are, so one entry can lead to another. Like a handler, it may get an empty document.
+    - `lazy_entries` is for entries that only events need. A merge and the periodic comparison then load none of them.
     """
 
     shape: int
@@ -47,6 +48,7 @@ class DocumentProjection:
     describe: Callable[[Envelope], Mapping[str, str]] | None = None
     entry_keys: Callable[[Document, Envelope], Iterable[str]] | None = None
     group: ConsumerGroup | None = None
+    lazy_entries: bool = False
 
     @property
     def group_name(self) -> str:
@@ -149,4 +151,5 @@ def live_store() -> ProjectionStore:
         projection.apart,
         tell=projection.tell,
         has_entries=projection.entry_keys is not None,
+        lazy_entries=projection.lazy_entries,
     )

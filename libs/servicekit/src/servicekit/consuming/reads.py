@@ -12,8 +12,9 @@ import json
 import threading
 import time
 import weakref
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from dataclasses import field as dataclass_field
 from functools import cache, lru_cache
 from itertools import islice
 from typing import Any, Self, TypeAlias
@@ -29,6 +30,7 @@ Document: TypeAlias = Any
 # `ProjectionStore.read` builds the script's argument, `ask`. It has either `ids`, or an `index` with the fields of a `Ranking`.
 # `name` is the key prefix, `kind` the documents' type (such as "article"), and `fresh` the generation to use if none is live yet.
 # `field` and `other` are a `Reference`'s field and kind. `parts` names large fields of a document that have keys of their own.
+# `entries` names entries to read of each document (see `_entries`), and `extra_key` is any one key to read along.
 # `take` appends a page of an index to `ids` and `scores`, and strips the zeros that pad the ids there. `take_apart` names the
 # header's fields. After the header come the texts of the documents, then of the referenced documents, and then of each part.
 SCRIPT = """
@@ -112,10 +114,22 @@ for place, text in ipairs(documents) do
     others[place] = text and ask.field and string.match(text, '"' .. ask.field .. '":"(%d+)"') or '0'
 end
 
+-- For each document: the number of its entries, and then the name and the text of each requested one that exists.
+local entries = {}
+for place, id in ipairs(ask.entries and ids or {}) do
+    local key = prefix .. 'entries:' .. ask.kind .. ':' .. id
+    entries[place] = {redis.call('HLEN', key)}
+    for _, name in ipairs(ask.entries) do
+        local text = redis.call('HGET', key, name)
+        if text then table.insert(entries[place], {name, text}) end
+    end
+end
+
 -- The client parses one string much faster than a reply of many parts, or than documents that are nested in JSON strings.
 local answer = {cjson.encode({
     label, redis.call('GET', prefix .. 'last-event-ms'), redis.call('HGETALL', prefix .. 'ends'), total, ids, scores,
     texts('event', ask.kind, ids), wanted, redis.call('MGET', prefix .. 'cutoff:' .. ask.kind, ask.name .. ':full'),
+    entries, ask.extra_key and redis.call('GET', ask.extra_key) or false,
 })}
 local columns = {documents}
 if ask.field then columns[2] = texts('document', ask.other, others) end
@@ -187,6 +201,9 @@ class Found:
     # The topic, partition and offset of its last event, or None if no event has been applied to it.
     event: tuple[str, int, int] | None = None
     score: int = 0  # Its score in the index, if it was found through a `Ranking`.
+    # If the read has named entries: those of them that exist, and how many entries the document has in all.
+    entries: Mapping[str, Any] = dataclass_field(default_factory=dict)
+    entry_count: int = 0
 
 
 @dataclass(frozen=True)
@@ -206,6 +223,7 @@ class ReadResult:
     cutoff: Cutoff | None = None  # None if no document of this kind has been evicted.
     # Whether Valkey is full although nothing more can be evicted, so that the projection may be standing still.
     is_full: bool = False
+    extra: str | None = None  # The value of the read's `extra_key`, if that exists.
 
     def age_ms(self) -> int | None:
         """Return how long ago the last applied event happened, or None if there was none."""
@@ -284,7 +302,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
     header_text, *texts = answer.split(SEPARATOR)
     # Lua encodes an empty list as `{}`, so every object here is an empty list. A missing value is false or an empty string.
     header = json.loads(header_text, object_hook=lambda _: [])
-    label, last_event_ms, ends, total, ids, scores, events, page_size, (cutoff, full) = header
+    label, last_event_ms, ends, total, ids, scores, events, page_size, (cutoff, full), entries, extra = header
     count = len(ids)
     values = iter(parse(texts))  # Consecutive columns with `count` values each.
     documents = list(islice(values, count))
@@ -295,6 +313,8 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         Found(aggregate_id, complete(document, parts, part_values), reference, _event(event), int(float(score)))
         for aggregate_id, document, reference, event, score, *part_values in rows
     ]
+    if entries:
+        items = [_with_entries(item, *its_entries) for item, its_entries in zip(items, entries, strict=True)]
     ends_ms = {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)}  # Name, time, ...
     # The first `page_size` items are the page. The rest come from the index `Ranking.beside`.
     return ReadResult(
@@ -307,7 +327,25 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         unread_topics=frozenset(topic for (topic, _), moment in ends_ms.items() if moment == UNREAD),
         cutoff=Cutoff.parse(cutoff),
         is_full=bool(full),
+        extra=extra or None,
     )
+
+
+def _with_entries(found: Found, count: int, *texts: tuple[str, str]) -> Found:
+    return Found(found.id, found.document, found.other, found.event, found.score, parse_entries(texts), count)
+
+
+def parse_entries(texts: Iterable[tuple[str, str | None]]) -> dict[str, Any]:
+    """Parse stored entries, given with their names. A damaged one counts as missing, so that it can be repaired."""
+    entries = {}
+    for name, text in texts:
+        if text is None:
+            continue
+        try:
+            entries[name] = json.loads(text)
+        except ValueError:
+            continue
+    return entries
 
 
 def parse(texts: Sequence[str | None]) -> list[Document | None]:

@@ -51,10 +51,12 @@ class Change:
     """The effect of an event: the aggregate's new document, or an empty one to delete it, and its places in sorted indexes.
 
     `places` maps the name of an index to the document's score there, or to None to remove it from that index.
+    `drops_entries` deletes all of the document's entries, also those that were not loaded.
     """
 
     document: Document
     places: dict[str, float | None] = field(default_factory=dict)
+    drops_entries: bool = False
 
 
 # Computes a change from the stored document, or returns None to change nothing. It is called again if the transaction is retried.
@@ -71,7 +73,7 @@ class _Effect:
     decide: Decide
     step: Step | None = None
     event_ms: int | None = None
-    needs: _entries.Needs | None = None  # Without it, all entries are loaded, which only works outside a batch.
+    needs: _entries.Needs | None = None  # Without it, all entries or none are loaded, which only works outside a batch.
 
 
 class _Keys(NamedTuple):
@@ -94,7 +96,7 @@ def replace_document(change: Callable[[Document], Change], before: Document | No
     with suppress(LookupError, TypeError, ValueError, AttributeError):
         former_indexes = change(before).places if before else ()
     new_change = change(after)
-    return Change(new_change.document, {**dict.fromkeys(former_indexes), **new_change.places})
+    return Change(new_change.document, {**dict.fromkeys(former_indexes), **new_change.places}, new_change.drops_entries)
 
 
 def connect(url: str) -> "Redis":
@@ -134,7 +136,8 @@ class ProjectionStore:
     - `shape` is the version of the document format that this release writes.
     - `apart` names large parts of a document that get a key of their own, because most reads do not need them.
     - `tell` builds an update from a document after each event. It is published on the channel `NAME:news`, for live pages.
-    - `has_entries` stores the part `entries` as a hash. `read` omits it, and an event loads only the entries that it needs.
+    - `has_entries` stores the part `entries` as a hash. `read` and events load only the entries that they name.
+    - `lazy_entries` makes `documents` and `merge` load no entries unless they are named. Otherwise they load all.
     - `generation` pins the store to one generation, for a rebuild. Without it, and always in `read`, the live one is used.
 
     The methods raise DependencyDown if Valkey is not available.
@@ -150,6 +153,7 @@ class ProjectionStore:
         tell: Tell | None = None,
         generation: Generation | None = None,
         has_entries: bool = False,
+        lazy_entries: bool = False,
     ) -> None:
         self._client = client
         self._reader = reads.Reader(client)
@@ -158,6 +162,7 @@ class ProjectionStore:
         self._apart = tuple(apart)
         self._tell = tell
         self._has_entries = has_entries
+        self._lazy_entries = lazy_entries
         self._generation = generation
         # The live generation as of the last write. The next write assumes it, and is retried if the pointer has changed.
         self._assumed_live = Generation(shape, 1)
@@ -286,10 +291,13 @@ class ProjectionStore:
         """Advance the position without changing a document. It raises the same errors as `apply`."""
         self._transact([step], [])
 
-    def merge(self, kind: str, aggregate_id: str, decide: Decide) -> Document | None:
-        """Change a document without an event, for example from a response of its owning service, and return the result."""
+    def merge(self, kind: str, aggregate_id: str, decide: Decide, *, needs: _entries.Needs | None = None) -> Document | None:
+        """Change a document without an event, for example from a response of its owning service, and return the result.
+
+        `needs` names the entries to load for `decide`.
+        """
         try:
-            return self._transact([], [_Effect((kind, aggregate_id), decide)])
+            return self._transact([], [_Effect((kind, aggregate_id), decide, needs=needs)])
         except (NewerShape, StoreFull):
             # Nothing can be stored now, but the caller can still use the document.
             change = decide(None)
@@ -365,10 +373,10 @@ class ProjectionStore:
         step = effect.step
         document = self._get_document(transaction, keys)
         if self._has_entries and document is not None:
-            if effect.needs is None:
-                _entries.load_all(self._client, {keys.entries: document})
-            else:
+            if effect.needs is not None:
                 _entries.load_needed(transaction, {keys.entries: document}, [(keys.entries, effect.needs)])
+            elif not self._lazy_entries:
+                _entries.load_all(self._client, {keys.entries: document})
         cutoff = transaction.get(f"{prefix}:cutoff:{kind}")
         is_evicted = document is None and reads.may_be_evicted(aggregate_id, Cutoff.parse(cutoff))
         skips_event = is_evicted and step is not None
@@ -401,7 +409,9 @@ class ProjectionStore:
 
     def _write(self, transaction: BufferedTransaction, keys: _Keys, aggregate_id: str, before: Document, change: Change) -> None:
         """Store a change. A separately stored part is written only if it has changed."""
-        if self._has_entries:
+        if change.drops_entries or not change.document:
+            transaction.delete(keys.entries)
+        elif self._has_entries:
             _entries.write(transaction, keys.entries, before, change.document)
         document = self._without_entries(change.document)
         document_key, *apart_keys = keys.parts
@@ -429,17 +439,29 @@ class ProjectionStore:
                 self._client.hset(f"{self._prefix()}:ends", mapping=marks)
 
     def read(
-        self, kind: str, wanted: Sequence[str] | Ranking, *, reference: Reference | None = None, whole: bool = False
+        self,
+        kind: str,
+        wanted: Sequence[str] | Ranking,
+        *,
+        reference: Reference | None = None,
+        whole: bool = False,
+        entries: Sequence[str] = (),
+        extra_key: str | None = None,
     ) -> ReadResult:
         """Read documents of one kind atomically and in one round trip. `wanted` is a list of ids, or a page of an index.
 
         With `reference`, each document comes with the one that it refers to. With `whole`, it has its separately stored parts.
+        `entries` names entries to read of each document, and `extra_key` a string in Valkey outside the projection.
         Results are cached and shared between callers, so do not modify them.
         """
         ask: dict[str, Any] = {"name": self._name, "fresh": str(Generation(self._shape, 1)), "kind": kind}
         ask["parts"] = self._apart if whole else ()
         if reference is not None:
             ask |= {"field": reference.field, "other": reference.kind}
+        if entries:
+            ask["entries"] = entries
+        if extra_key is not None:
+            ask["extra_key"] = extra_key
         if isinstance(wanted, Ranking):
             ask |= {"index": wanted.index, "skip": wanted.skip, "limit": wanted.limit}
             if wanted.beside is not None:
@@ -465,7 +487,7 @@ class ProjectionStore:
             texts = cast("list[str | None]", self._client.mget(keys))
         size = 1 + len(self._apart)
         documents = [self._join(texts[start : start + size]) for start in range(0, len(texts), size)]
-        if self._has_entries:
+        if self._has_entries and not self._lazy_entries:
             entries_keys = [self._entries_key(generation, kind, aggregate_id) for aggregate_id in aggregate_ids]
             with _guarded():
                 _entries.load_all(self._client, dict(zip(entries_keys, documents, strict=True)))
@@ -596,7 +618,13 @@ class ProjectionStore:
     def generation(self, generation: Generation) -> "ProjectionStore":
         """Return a store that is pinned to one generation, and publishes no updates."""
         return ProjectionStore(
-            self._client, self._name, self._shape, self._apart, generation=generation, has_entries=self._has_entries
+            self._client,
+            self._name,
+            self._shape,
+            self._apart,
+            generation=generation,
+            has_entries=self._has_entries,
+            lazy_entries=self._lazy_entries,
         )
 
 
