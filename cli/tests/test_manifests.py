@@ -43,6 +43,7 @@ def test_the_caddyfile_publishes_only_what_is_declared(tmp_path: Path) -> None:
     paths = ["/v1/tags.json", "/tags/v1/a/7", "/v1/tags-json", "/tags/v1/a/b", "/", ""]
     assert [path for path in paths if re.search(expression, path)] == paths[:2]
     assert "reverse_proxy 127.0.0.1:8008" in text
+    assert "reverse_proxy @cacheable 127.0.0.1:8000" in text
     assert "older" not in text
     assert caddyfile.renewed("an operator's own file", found) == "an operator's own file"
 

@@ -64,9 +64,9 @@ class Caddy:
         return file
 
     @contextlib.contextmanager
-    def before(self, port_base: int) -> Iterator[None]:
-        """Run the proxy in front of the board with these ports, during the block."""
-        text = CADDYFILE.read_text("utf-8")
+    def before(self, port_base: int, caddyfile: str = "") -> Iterator[None]:
+        """Run the proxy in front of the board with these ports, during the block. `caddyfile` is a text in place of ours."""
+        text = caddyfile or CADDYFILE.read_text("utf-8")
         text = re.sub(rf"(?<={re.escape(HOST)}:)\d+", lambda port: str(int(port[0]) - PORT_BASE + port_base), text)
         text = text.replace("\nboard.example.org {", f"\n{self._name}:{self.port} {{")
         (self._directory / "Caddyfile").write_text(
