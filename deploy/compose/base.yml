@@ -55,6 +55,7 @@ services:
       BOARD_LOCAL_URL: http://127.0.0.1:${WEB_PORT:-${BOARD_NUMBER:-}8000}
       # Tells the cookies of a second board from those of the first on the same machine.
       BOARD_COOKIE_SUFFIX: ${BOARD_COOKIE_SUFFIX:-${BOARD_NUMBER:-}}
+      BOARD_CACHE: ${BOARD_CACHE:-}
       BOARD_CORS_ORIGINS: ${BOARD_CORS_ORIGINS:-}
       BOARD_READING: ${BOARD_READING:-}
       READING_CHECKS: strict
