@@ -108,8 +108,8 @@ def run_django(environ: dict[str, Any], start_response: Any) -> Any:
 class Stream:
     """A client that calls the ASGI layer directly."""
 
-    async def open(self, query: str = "", token: str = "", last_id: str = "") -> "Stream":
-        headers = {"accept": "text/event-stream", "accept-encoding": "gzip", "authorization": token, "last-event-id": last_id}
+    async def open(self, query: str = "", token: str = "", last_id: str = "", accept: str = "text/event-stream") -> "Stream":
+        headers = {"accept": accept, "accept-encoding": "gzip", "authorization": token, "last-event-id": last_id}
         scope = {
             "method": "GET",
             "scheme": "http",
@@ -161,6 +161,33 @@ def test_a_stream_resumes_and_tells_of_a_board_that_became_private(site: Site) -
     play(scenario)
 
 
+def test_the_first_event_and_the_keepalives_give_the_position_with_data(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(change_stream, "_KEEPALIVE_SECONDS", 0)
+
+    async def scenario() -> None:
+        happen("20")
+        stream = await Stream().open()
+        first = await stream.next()
+        happen("20")  # A guest may not read this post, so only a keepalive can move the position past its event.
+        while (keepalive := await stream.next())["id"] == first["id"]:
+            pass
+        await stream.close()
+        assert [(event["event"], event["data"]) for event in (first, keepalive)] == [("position", "{}")] * 2
+
+    play(scenario)
+
+
+def test_a_stream_may_be_asked_for_with_a_charset() -> None:
+    async def scenario() -> None:
+        for accept in ("text/event-stream;charset=utf-8", "text/event-stream; charset=UTF-8"):
+            stream = await Stream().open(accept=accept)
+            assert (stream.status, (await stream.next())["event"]) == (200, "position")
+            await stream.close()
+
+    play(scenario)
+    assert "items" in Client().get("/v1/changes", headers={"Accept": "*/*"}).json()
+
+
 @pytest.mark.parametrize("cause", ["expiry", "revocation", "unknown revocations", "private board", "shutdown"])
 def test_an_idle_stream_ends_with_its_access(mina: User, site: Site, monkeypatch: pytest.MonkeyPatch, cause: str) -> None:
     monkeypatch.setattr(identity, "CLOCK_SKEW", timedelta(hours=1))
@@ -175,7 +202,7 @@ def test_an_idle_stream_ends_with_its_access(mina: User, site: Site, monkeypatch
 
     async def scenario() -> None:
         stream = await Stream().open("article_id=20", token)
-        assert (await stream.next()).keys() == {"id"}
+        assert (await stream.next())["event"] == "position"
         happen("20")
         assert (await stream.next())["event"] == "change"
         causes[cause]()

@@ -22,7 +22,13 @@ from board_web.live import following
 EVENT_STREAM = "text/event-stream"
 LAST_EVENT_ID = "Last-Event-ID"
 _JSON = "application/json"
-_EXAMPLE_STREAM = """event: change
+# Django matches these with a range that has no parameter too, but it compares a parameter's value exactly.
+_STREAM_TYPES = (f"{EVENT_STREAM};charset=utf-8", f"{EVENT_STREAM};charset=UTF-8")
+_EXAMPLE_STREAM = """event: position
+id: 5f0c2a9e41d7b368-79031562-3b1871dd
+data: {}
+
+event: change
 id: 5f0c2a9e41d7b368-81250114-3b1871dd
 data: {"type": "comment.created", "comment_id": "2", "article_id": "1", "board_id": "1"}
 
@@ -54,13 +60,13 @@ class ChangesOutput(serializers.Serializer[Any]):
 
 
 class ChangeEvent(serializers.Serializer[Any]):
-    """One server-sent event. A keepalive has only an id."""
+    """One server-sent event. Ignore an event whose name you do not know, but remember its id."""
 
     def get_fields(self) -> dict[str, Any]:  # An attribute named `data` would conflict with that of every serializer.
         return {
             "id": serializers.CharField(),
-            "event": serializers.ChoiceField(["change", "reload"], required=False),
-            "data": serializers.CharField(required=False, help_text="JSON: a ChangeOutput for `change`, and `{}` for `reload`."),
+            "event": serializers.ChoiceField(["change", "reload", "position"], required=False),
+            "data": serializers.CharField(required=False, help_text="JSON: a ChangeOutput for `change`, and otherwise `{}`."),
         }
 
 
@@ -92,8 +98,9 @@ class ChangesView(APIView):
         Both begin after `Last-Event-ID`, or else now, so connect before you read what you show. A change can come twice.
 
         The event `change` names what to read again. After `reload`, read everything again: the server does not know what you
-        missed, or your reading rights have changed. The stream ends when your token or your access does, and when the server
-        stops. Then connect again with the last id. Too many open streams get 429 or 503.
+        missed, or your reading rights have changed. `position` only gives you an id, when there is nothing else to send at the
+        start or for a while. The stream ends when your token or your access does, and when the server stops. Then connect again
+        with the last id. Too many open streams get 429 or 503.
         """
         query = ChangesQuery(data=request.query_params.dict())
         query.is_valid(raise_exception=True)
@@ -113,4 +120,4 @@ class ChangesView(APIView):
 
 def _wants_stream(request: Request) -> bool:
     """Return whether the client prefers a stream. One that accepts anything would probably wait for the response to end."""
-    return request.get_preferred_type([_JSON, EVENT_STREAM]) == EVENT_STREAM
+    return request.get_preferred_type([_JSON, *_STREAM_TYPES]) in _STREAM_TYPES

@@ -131,8 +131,9 @@ def _events_of(batch: following.Batch) -> str:
         return _event("reload", batch.last_event_id, {})
     if batch.changes:
         return "".join(_event("change", event_id, change) for event_id, change in batch.changes.items())
-    # This keepalive dispatches no event, but gives the client a recent position to resume from.
-    return f"id: {batch.last_event_id}\n\n"
+    # This keepalive gives the client a recent position to resume from. It has data, because Safari and npm's eventsource 3 and 4
+    # ignore the id of an event without any. It has a name, so that it does not reach `onmessage`.
+    return _event("position", batch.last_event_id, {})
 
 
 def _event(name: str, event_id: str, data: dict[str, str]) -> str:
