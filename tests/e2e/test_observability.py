@@ -116,9 +116,15 @@ def test_a_task_is_in_the_trace_of_its_request(observed: EmbeddedBoard, collecto
     wait_until(lambda: wanted in collector.paths(), "the task's span")
 
 
+def is_cached_read_counted(board: EmbeddedBoard) -> bool:
+    board.ask("web", "GET", "popular")
+    return bool(total(board, "web", "board_cache_requests_total"))
+
+
 def test_scrape_targets_serve_every_metric_that_dashboards_and_alerts_use(observed: EmbeddedBoard) -> None:
     wait_until(lambda: total(observed, "web worker", "board_tasks_total", outcome="success"), "the export")
     wait_until(lambda: total(observed, "search worker", "board_consumer_lag") == 0, "committed offsets")
+    wait_until(lambda: is_cached_read_counted(observed), "a read that the cache has counted")
     targets = yaml.safe_load(observed.must("metrics"))["scrape_configs"][0]["static_configs"][0]["targets"]
     assert len(targets) == len(observed.processes().keys() - {"broker", "valkey"})
     text = "".join(requests.get(f"http://{target}/metrics", timeout=TIMEOUT_SECONDS).text for target in targets)

@@ -63,6 +63,11 @@ def test_page_shows_its_content_or_names_the_missing_permission(get, path, text)
     assert text in get(f"/console{path}").text
 
 
+def test_front_page_shows_no_response_cache(get):
+    html = get("/console").text
+    assert "Recent changes" in html and "Response cache" not in html
+
+
 def test_open_page_is_updated_in_the_language_of_the_browser(get):
     with get("/live/page?of=/console/groups", stream=True, headers={"Accept-Language": "ko"}) as response:
         assert "컨슈머" in next(response.iter_lines()).decode()

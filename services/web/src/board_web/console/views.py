@@ -5,7 +5,7 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 
-from board_web.console import descriptions, diagram, maps, outboxes, snapshots
+from board_web.console import cache_status, descriptions, diagram, maps, outboxes, snapshots
 from board_web.console.access import readable
 from board_web.console.offsets.series import recent_samples
 from board_web.site import mode
@@ -16,8 +16,9 @@ def show_map(request: HttpRequest) -> HttpResponse:
     """Show the map, with `?topic=` only for the topics whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = maps.matching(snapshot.cluster, wanted) if wanted else ()  # Empty means the default topics.
-    has_outboxes = not settings.CONSOLE_IS_STANDALONE and "at" not in request.GET  # The outboxes have no history.
-    unsent = outboxes.counts.get() if has_outboxes else {}
+    # The standalone console has no board, and neither the outboxes nor the cache have a history.
+    shows_board = not settings.CONSOLE_IS_STANDALONE and "at" not in request.GET
+    unsent = outboxes.counts.get() if shows_board else {}
     charted_topics = {topic for topic, _ in snapshot.cluster.partitions} if settings.CONSOLE_IS_STANDALONE else TOPICS
     context = {
         "snapshot": snapshot,
@@ -34,5 +35,6 @@ def show_map(request: HttpRequest) -> HttpResponse:
         # The recent changes as sentences. Lazy, because the template caches this part until there is a new change.
         "lines": lambda: descriptions.lines(snapshot),
         "groups": maps.readers(snapshot.cluster, charted_topics),
+        "cache": cache_status.current() if shows_board else None,
     }
     return render(request, "console/map.html", context)
