@@ -16,8 +16,7 @@ from board_rules.reading._lag import may_be_stale_field
 from board_rules.reading.routes import credentials_of, scope_of
 from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
-from rest_framework import serializers
-from rest_framework.authentication import get_authorization_header
+from rest_framework import HTTP_HEADER_ENCODING, serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
@@ -190,8 +189,9 @@ class ArticleView(ReadingView):
     def get(self, request: Request, article_id: int) -> HttpResponse:
         versions = query_of(request, ArticleQuery)
         scope = scope_of(request)
-        reader = caller_of_header(get_authorization_header(request))
-        member = {} if reader is None else {"reader_id": reader.id, "authorization": request.META["HTTP_AUTHORIZATION"]}
+        authorization = request.META.get("HTTP_AUTHORIZATION", "")
+        reader = caller_of_header(authorization.encode(HTTP_HEADER_ENCODING))
+        member = {} if reader is None else {"reader_id": reader.id, "authorization": authorization}
         if scope.readable([article_id]):
             result = selectors.article_get(str(article_id), **member, **versions)
             if scope.may_read_board(result.body["board_id"]):

@@ -146,6 +146,8 @@ CACHE_SIZE = 64  # While nothing changes, many requests get the same reply from 
 CACHED_LENGTH_MAX = 1 << 18
 BESIDE_MAX = 100  # See `Ranking.beside`.
 UNREAD = 0  # Stored in place of the time at which a partition's end was reached, until that happens for the first time.
+# Lua encodes an empty list as `{}`, so every object in a reply's header is an empty list.
+_HEADER_JSON = json.JSONDecoder(object_hook=lambda _: [])
 
 
 @dataclass(frozen=True)
@@ -300,8 +302,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
     `refers` says whether the read had a `Reference`.
     """
     header_text, *texts = answer.split(SEPARATOR)
-    # Lua encodes an empty list as `{}`, so every object here is an empty list. A missing value is false or an empty string.
-    header = json.loads(header_text, object_hook=lambda _: [])
+    header = _HEADER_JSON.decode(header_text)  # A missing value is false or an empty string.
     label, last_event_ms, ends, total, ids, scores, events, page_size, (cutoff, full), entries, extra = header
     count = len(ids)
     values = iter(parse(texts))  # Consecutive columns with `count` values each.
