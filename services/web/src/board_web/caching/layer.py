@@ -8,6 +8,7 @@ import asyncio
 import time
 from collections.abc import Hashable
 from contextlib import suppress
+from functools import lru_cache
 
 from cachetools import LRUCache
 from servicekit.rest.serving.asgi import Application, Message, Receive, Scope, Send
@@ -25,6 +26,7 @@ from board_web.networks import network_of
 WAITING_MAX = 256  # Further requests do not wait for the feed or for each other, and count against the gateway's own limits.
 SHARED_KEYS_MAX = 1024
 EPOCHS_MAX = 64
+ADDRESSES_MAX = 256
 ROUTE = "gateway:cache"  # The label of hits in the metrics of requests.
 
 
@@ -137,7 +139,12 @@ def _client_of(scope: Scope, keys: Keys) -> Hashable:
     if keys.member_id is not None:
         return keys.member_id
     address, _ = scope["client"] or ("", 0)
-    return network_of(address)
+    return _network_name(address)
+
+
+@lru_cache(ADDRESSES_MAX)
+def _network_name(address: str) -> str:  # Parsing the address would cost more than storing the response.
+    return str(network_of(address))
 
 
 async def _send_hit(entry: Entry, scope: Scope, request_headers: dict[bytes, bytes], send: Send) -> None:

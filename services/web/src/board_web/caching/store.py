@@ -25,7 +25,7 @@ EPOCH_TTL_SECONDS = 60.0  # The longest life of an entry with an epoch.
 SETTLE_SECONDS = 1.0
 BYTES_MAX = 32 << 20
 ENTRY_SHARE_MAX = 1 / 16  # A larger entry is not stored.
-ENTRY_BYTES = 2000  # About what Python's objects take for an entry with its key, its groups and the headers of a response.
+ENTRY_BYTES = 2300  # About what Python's objects take for an entry with its key, its groups and the headers of a response.
 RECENT_GROUPS_MAX = 20_000  # If more groups than this change within TTL_SECONDS, the store starts anew.
 
 

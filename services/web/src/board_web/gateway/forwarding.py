@@ -12,6 +12,7 @@ from django.core.exceptions import DisallowedHost
 from django.http import HttpRequest
 from servicekit import correlation
 from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, declared_bytes, environ_of, response_start
+from servicekit.rest.serving.bridge import may_have_body
 from servicekit.telemetry import middleware as telemetry
 from servicekit.telemetry import tracing
 
@@ -46,7 +47,7 @@ class Gateway:
             await self._application(scope, receive, send)
             return
 
-        correlation_id = correlation.valid_or_new_id(request.headers.get(correlation.HEADER, ""))
+        correlation_id = correlation.valid_or_new_id(request.META.get("HTTP_X_CORRELATION_ID", ""))
         started = time.monotonic()
         with correlation.correlated(correlation_id), telemetry.server_span(request) as span:
             response = await self._respond(service, request, scope, receive)
@@ -61,7 +62,7 @@ class Gateway:
         if has_unread_body:
             # If the connection were closed at once, a client that is still sending would not see the response.
             with suppress(TimeoutError):
-                await asyncio.wait_for(read_body(receive), BODY_SECONDS)
+                await _read_body_in_time(receive)
             await send({"type": "http.response.body", "body": b""})
 
     def close(self) -> None:
@@ -84,8 +85,7 @@ class Gateway:
         if _announces_too_much(scope):
             return refusals.too_large()
         try:
-            async with asyncio.timeout(BODY_SECONDS):
-                body = await read_body(receive)
+            body = await _read_body_in_time(receive) if may_have_body(scope) else b""
         except TimeoutError:
             title = f"the body of a request must arrive within {BODY_SECONDS:g} seconds"
             return refusals.problem(HTTPStatus.REQUEST_TIMEOUT, "too_slow", title)
@@ -112,7 +112,8 @@ class Gateway:
         except TimeoutError:
             cause = f"the service {service.name} has not answered within {upstream.DEADLINE_SECONDS:g} seconds"
             return refusals.no_response(request, HTTPStatus.GATEWAY_TIMEOUT, cause)
-        return Response(response.status, headers.for_client(response.headers, service, request.get_host()), response.body)
+        host = request.META.get("HTTP_HOST") or request.get_host()  # Django has accepted it already.
+        return Response(response.status, headers.for_client(response.headers, service, host), response.body)
 
     def _has_room(self, destination: Upstream) -> bool:
         """A service with a free connection always has room, however many requests wait for the others."""
@@ -120,6 +121,11 @@ class Gateway:
             return True
         all_pending = sum(other.pending for other in self._upstreams.values())
         return destination.pending < PENDING_MAX and all_pending < ALL_PENDING_MAX
+
+
+async def _read_body_in_time(receive: Receive) -> bytes | None:
+    async with asyncio.timeout(BODY_SECONDS):
+        return await read_body(receive)
 
 
 def _request_of(scope: Scope) -> HttpRequest:

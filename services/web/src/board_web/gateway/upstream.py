@@ -68,6 +68,9 @@ class Upstream:
             self._idle.pop().close()
 
     async def _reserve_connection(self) -> None:
+        if not self._free_connections.locked():  # Then there is no wait, which saves the timer.
+            await self._free_connections.acquire()
+            return
         try:
             async with asyncio.timeout(QUEUE_SECONDS):
                 await self._free_connections.acquire()
@@ -100,7 +103,8 @@ class Upstream:
             headers["content-length"] = str(len(request.body))
         lines = [f"{request.method} {self._url.path.rstrip('/')}{request.target} HTTP/1.1"]
         lines += [f"{name}: {value}" for name, value in headers.items()]
-        if any("\r" in line or "\n" in line for line in lines):
+        text = "".join(lines)
+        if "\r" in text or "\n" in text:
             raise ValueError("the target and the headers of a request must have no line break")
         return "\r\n".join(lines).encode("latin-1") + b"\r\n\r\n" + request.body
 

@@ -30,7 +30,7 @@ from board_web.live.event_history import history
 
 log = logging.getLogger(__name__)
 # The feed checks whether Valkey has failed over after this long without a message, and between messages every _CHECK_SECONDS.
-SILENCE_SECONDS, _CHECK_SECONDS = 5.0, 0.5
+SILENCE_SECONDS, _CHECK_SECONDS = 5.0, 1.0
 # The worker's channel for the state of the Kafka cluster (`board_web.console.snapshot_store`).
 CLUSTER_CHANNEL = "board_web:cluster"
 _POSTS_CHANNEL = "read_view:news"

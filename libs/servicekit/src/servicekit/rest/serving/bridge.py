@@ -107,7 +107,7 @@ class WsgiBridge:
         for name in self._dropped_headers:
             environ.pop(name, None)
         with suppress(_ClientLeft):
-            if _may_have_body(scope):
+            if may_have_body(scope):
                 await self._respond_to_body(scope, environ, receive, send)
             elif (await receive())["type"] == "http.request":  # Most requests need neither a file nor a timer.
                 await self.respond(environ, send, receive)
@@ -217,7 +217,7 @@ async def copy_body(receive: Receive, file: IO[bytes], bytes_max: int, read_fact
     return size
 
 
-def _may_have_body(scope: Scope) -> bool:
+def may_have_body(scope: Scope) -> bool:
     names = dict(scope["headers"])
     is_plain_get = scope["method"] == "GET" and scope["http_version"] == "1.1"  # HTTP/2 need not announce a body.
     return not is_plain_get or b"content-length" in names or b"transfer-encoding" in names
