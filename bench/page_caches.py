@@ -4,6 +4,7 @@
 
 Both start a board of their own. To turn caches off, the pages are rendered in this process, against that board's services. With
 `--against`, each checkout runs a web process on the board's database, and they get the same requests in turn.
+The cache of guests' whole pages stands before Django, so `./board bench api` measures that one.
 """
 
 # ruff: noqa: T201 - it prints tables
@@ -35,8 +36,7 @@ from bench.harness.usage import cpu_seconds, process_trees
 
 VIEWS = 10
 CASES = {
-    "guest, hot post": ("hot posts",),
-    "member, hot post": ("hot posts", "likes"),
+    "member, hot post": ("shared thread", "likes"),
     "guest": ("comment pages", "thread", "Markdown"),
     "member": ("comment pages", "likes", "thread", "Markdown", "editor"),
     "member, a comment has changed": ("comment pages", "thread", "comment", "Markdown"),
@@ -52,7 +52,7 @@ class Board(EmbeddedBoard):
 
 def switches():
     """Return, for each cache, the attribute to replace in order to turn it off."""
-    from board_web.caching import hot_posts  # noqa: PLC0415 - Django has to be set up first
+    from board_web.caching.shared import Shared  # noqa: PLC0415 - Django has to be set up first
     from board_web.clients import comment_cache, http, like_cache  # noqa: PLC0415
     from board_web.markup import markdown  # noqa: PLC0415
     from board_web.pages.templatetags import board as tags  # noqa: PLC0415
@@ -62,7 +62,7 @@ def switches():
         return http.ask("GET", url, user=user, query=query).body
 
     return {
-        "hot posts": (hot_posts, "HOT_VIEWS", sys.maxsize),
+        "shared thread": (Shared, "get", lambda _shared: None),
         "comment pages": (comment_cache, "fetch_page", fetch_page),
         "likes": (like_cache, "find", lambda *_: None),
         "thread": (tags, "_thread", tags._thread.__wrapped__),
@@ -76,7 +76,7 @@ def without_each_cache(board, article_id, member, rounds):
     """Print the cost of the post's page in each of CASES, with all caches on and with each one turned off."""
     os.environ |= board.layout.service_env(SERVICES["web"]) | {"DJANGO_SETTINGS_MODULE": "board_web.settings"}
     django.setup()
-    from board_web.caching import hot_posts  # noqa: PLC0415
+    from board_web.caching import store  # noqa: PLC0415
     from board_web.clients import http  # noqa: PLC0415
     from django.conf import settings  # noqa: PLC0415
     from django.core.management import call_command  # noqa: PLC0415
@@ -84,8 +84,8 @@ def without_each_cache(board, article_id, member, rounds):
 
     settings.STATIC_ROOT = board.layout.data / "static"
     call_command("collectstatic", interactive=False, verbosity=0)
-    # A post is hot from its first view on, and its entry lasts for VIEWS views: as at that many views a second, on any machine.
-    hot_posts.HOT_VIEWS, hot_posts.TTL_SECONDS = 1, 600
+    # A shared thread lasts for VIEWS views: as at that many views a second, on any machine.
+    store.TTL_SECONDS, store.SETTLE_SECONDS = 600, 0
     patches, edits = switches(), itertools.count()
     pids = process_trees(map(board.pid, ("article", "comment", "read-view")))
     first = board.made("comment", "GET", "comments", article_id=article_id)["items"][0]["id"]
@@ -93,13 +93,13 @@ def without_each_cache(board, article_id, member, rounds):
     clients["member"].cookies.load(member.cookies.get_dict())
 
     def measure(case, cache):
-        caches = {cache, *(() if "hot" in case else ("hot posts",)), *(("thread", "comment") if "ages" in case else ())}
+        caches = {cache, *(() if "hot" in case else ("shared thread",)), *(("thread", "comment") if "ages" in case else ())}
         client, web, services = clients[case.partition(",")[0]], 0.0, 0.0
         with ExitStack() as stack:
             for name in caches - {None}:
                 stack.enter_context(patch.object(*patches[name]))
             client.get(f"/a/{article_id}")
-            hot_posts._pages.clear()
+            store.store.restart()
             sent, request = [], http._http.request
             stack.enter_context(patch.object(http._http, "request", lambda *a, **k: sent.append(a) or request(*a, **k)))
             for _ in range(VIEWS):

@@ -1,6 +1,6 @@
 """Part of `./board bench pages`: measures the CPU time of all processes for the page of a post with 100 comments.
 
-Back-to-back requests let the web service reuse the other services' responses, so a lone reader who pauses is measured too. The
+Back-to-back requests are served from what the web service has cached, so a lone reader who pauses is measured too. The
 bounds are a third of the cost at commit 7c3e7dc. Other benchmarks share the helpers here.
 """
 
@@ -15,7 +15,7 @@ from bench.harness.usage import cpu_seconds, process_trees
 from bench.report.table import Figures
 
 COMMENTS, WRITERS, REQUESTS = 100, 10, 50
-LONE_REQUESTS, LONE_PAUSE_SECONDS = 20, 0.3
+LONE_REQUESTS, LONE_PAUSE_SECONDS = 10, 1.1  # The pause outlasts an entry of the cache.
 TIMEOUT_SECONDS = 60.0
 # The board counts as idle, with all events consumed, when it uses less than this share of a core.
 QUIET_SHARE, QUIET_WAIT_SECONDS = 0.06, 180
@@ -23,7 +23,8 @@ TEXT = "댓글 {number}: 컨슈머 그룹마다 **자기 오프셋**이 있습�
 ROW = "CPU of a post with 100 comments for {reader}, all processes, {unit}"
 BOUNDS = {ROW.format(reader="a guest", unit="x /livez"): 8.5, ROW.format(reader="a member", unit="x /livez"): 11.5}
 THREAD_ROW = "CPU of /v1/threads with 100 comments for {reader}, all processes, x the post's page"
-BOUNDS |= {THREAD_ROW.format(reader=reader): 1.0 for reader in ("a guest", "a member", "a lone member")}
+# For a guest both are hits of the cache, which cost about the same.
+BOUNDS |= {THREAD_ROW.format(reader=reader): 1.0 for reader in ("a member", "a lone member")}
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:

@@ -8,6 +8,9 @@ import pytest
 from board_services import BoardServices
 from board_web.accounts.hashers import Argon2
 from peers.valkey import ValkeyServer, valkey
+from web_cache import web_cache
+
+__all__ = ["web_cache"]
 
 # Hashing is meant to be slow, and the tests log in often.
 Argon2.time_cost, Argon2.memory_cost = 1, 8

@@ -6,20 +6,19 @@ from typing import Any
 import pytest
 from board_services import BoardServices
 from board_web.accounts.selectors import forget_names
-from board_web.caching import hot_posts
 from board_web.clients import like_cache
 from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from page_visitor import Visitor
 from service_suite import client_of
+from servicekit.outbox.changes import changes
 
 Join = Callable[..., Visitor]
 
 
 @pytest.fixture(autouse=True)
 def _empty_caches(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hot_posts, "_pages", {})
     monkeypatch.setattr(like_cache, "_cache", {})
 
 
@@ -108,21 +107,37 @@ def test_queries_and_requests_do_not_grow_with_the_comments(join: Join, services
     assert cost(1) == cost(100)
 
 
-def test_a_cached_thread_is_shared_until_it_changes(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
-    changed: set[str] = set()
-    monkeypatch.setattr(hot_posts, "HOT_VIEWS", 1)
-    monkeypatch.setattr(hot_posts, "TTL_SECONDS", 600)
-    monkeypatch.setattr(hot_posts.changes, "is_quiet", lambda subject: subject not in changed)
-    minji = join("minji")
+@pytest.mark.usefixtures("web_cache")
+def test_a_cached_thread_is_shared_until_it_changes(join: Join, services: BoardServices) -> None:
+    minji, pest = join("minji"), join("pest")
     post = services.article()
-    services.comment(post["id"], writer_id=join("pest").id, content="first")
+    services.comment(post["id"], writer_id=pest.id, content="first")
     services.comment(post["id"])
     minji.post("/u/pest/block", form_at="/u/pest")
-    assert read(post, minji)["comments"][0]["content"] == ""
+    readers = (minji, pest, None)
+    assert [read(post, reader)["comments"][0]["content"] for reader in readers] == ["", "first", "first"]
     services.asked.clear()
-    assert read(post)["comments"][0]["content"] == "first"
+    assert [read(post, reader)["comments"][0]["content"] for reader in readers] == ["", "first", "first"]
     assert services.asked == []
-    assert len(read(post, page_size=1)["comments"]) == 1
+    assert [len(read(post, reader, page_size=1)["comments"]) for reader in readers] == [1, 1, 1]
     post["title"] = "new"
-    changed.add(post["id"])
-    assert read(post)["article"]["title"] == "new"
+    changes.note(post["id"])
+    assert {read(post, reader)["article"]["title"] for reader in readers} == {"new"}
+
+
+@pytest.mark.ci
+@pytest.mark.usefixtures("web_cache")
+def test_a_shared_thread_has_the_callers_own_marks_at_once(join: Join, services: BoardServices) -> None:
+    minji, jun, post = join("minji"), join("jun"), services.article()
+
+    def marks() -> list[tuple[bool, bool]]:
+        articles = [read(post, reader)["article"] for reader in (minji, jun, None)]
+        return [(article["is_liked"], article["is_saved"]) for article in articles]
+
+    assert marks() == [(False, False)] * 3
+    client_of(int(minji.id)).put(f"/v1/saved/{post['id']}")
+    assert marks() == [(False, True), (False, False), (False, False)]
+    post.update(like_count=1, like_version=1)
+    services.now.likes.add((post["id"], minji.id))
+    changes.note(post["id"])
+    assert marks() == marks() == [(True, True), (False, False), (False, False)]

@@ -1,59 +1,53 @@
-"""Tests of the cache of frequently read posts: it is never out of date, and never shows one reader's data to another.
+"""Tests of what the readers of a post share: it is never out of date, and never shows one reader's data to another.
 
-A post is hot after HOT_VIEWS views. A service that changes a post sets a marker in Valkey (`Changes.note`), and the cache is
-bypassed while that marker exists or cannot be checked. An uncached page takes two requests to other services.
+Guests share the whole page, and members the services' responses. A service that changes a post says so on the feed of changes
+(`changes.note`). An uncached page takes two requests to other services.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_services import BoardServices
 from board_web.accounts.models import User
-from board_web.caching import hot_posts
+from board_web.caching.follower import follower
 from board_web.clients import comment_cache
 from board_web.clients.http import Response
+from board_web.counting.reading import readers
 from board_web.personal import leaving
 from cachetools import LRUCache
 from page_visitor import Visitor
 from peers.valkey import ValkeyServer
-from servicekit.outbox import changes
+from servicekit.outbox.changes import changes
+from web_cache import is_hit
 
 Join = Callable[..., Visitor]
-
-
-@pytest.fixture(autouse=True)
-def _time_stands_still(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Start with an empty cache, in which nothing expires during a test. `server` is a real Valkey server."""
-    settings.VALKEY_URL = server.url
-    for module, name in ((hot_posts, "TTL_SECONDS"), (changes, "NOTED_SECONDS"), (changes, "TIMEOUT_SECONDS")):
-        monkeypatch.setattr(module, name, 600)
-    monkeypatch.setattr(hot_posts, "_pages", LRUCache(hot_posts.PAGES_MAX))
-    monkeypatch.setattr(hot_posts, "changes", changes.Changes())
-    yield
-    with server.client() as client:
-        client.flushall()
+pytestmark = pytest.mark.usefixtures("web_cache")
 
 
 def make_hot(visitor: Visitor, services: BoardServices, post: dict[str, Any]) -> str:
-    """View the post until it is cached, forget the requests so far, and return its path."""
-    for _ in range(hot_posts.HOT_VIEWS):
-        visitor.get(f"/a/{post['id']}")
+    """View the post so that it is cached, forget the requests so far, and return its path."""
+    visitor.get(f"/a/{post['id']}")
     services.asked.clear()
     return f"/a/{post['id']}"
 
 
-def test_hot_post_is_served_from_the_cache_until_it_changes(guest: Visitor, services: BoardServices) -> None:
-    post = services.article()
-    comment = services.comment(post["id"], content="before")
-    path = make_hot(guest, services, post)
-    assert "before" in guest.get(path).text and services.asked == []
-    comment["content"] = "after"
-    changes.Changes().note(post["id"])
-    assert "after" in guest.get(path).text
-    # The marker still exists, so this change needs no new one to be seen.
-    post["hidden_reason"] = "spam"
-    assert guest.get(path).status == 403
+def test_hot_post_is_served_from_the_cache_until_it_changes(join: Join, guest: Visitor, services: BoardServices) -> None:
+    for reader in (guest, join("minji")):
+        post = services.article()
+        comment = services.comment(post["id"], content="before")
+        path = make_hot(reader, services, post)
+        assert "before" in reader.get(path).text and services.asked == []
+        comment["content"] = "after"
+        changes.note(post["id"])
+        assert "after" in reader.get(path).text
+        post["title"] = "projected"
+        changes.invalidate(f"read_view:article:{post['id']}")
+        assert "projected" in reader.get(path).text
+        post["hidden_reason"] = "spam"
+        changes.note(post["id"])
+        assert reader.get(path).status == 403
 
 
 def test_guests_share_a_page_per_language_and_deleted_accounts_are_left_out(join: Join, services: BoardServices) -> None:
@@ -64,20 +58,53 @@ def test_guests_share_a_page_per_language_and_deleted_accounts_are_left_out(join
     assert "Log in to comment" in Visitor("en").get(path).text
     first_page, second_page = guest.get(path), guest.get(path)
     assert first_page.html == second_page.html and "secret" in second_page.text and "Log in to comment" not in second_page.text
-    # The second response rendered no template, so it came from the cache.
-    assert first_page.response.templates and not second_page.response.templates and "Cookie" in second_page.response["Vary"]
-    # The comment of a deleted account disappears at once, although the services are not asked again.
+    assert is_hit(second_page.response) and "Cookie" in second_page.response["Vary"]
+    # The comment of a deleted account disappears at once, although the comment service still has it.
     leaving.account_delete(User.objects.get(id=minji.id), by=None)
-    assert "secret" not in guest.get(path).html and services.asked == []
+    assert "secret" not in guest.get(path).html
 
 
-def test_nothing_is_cached_while_valkey_fails(guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:
-    path = make_hot(guest, services, services.article())
-    with server.client() as client:
-        client.execute_command("ACL SETUSER default -exists")  # Forbid the command that checks the marker.
-        guest.get(path)
-        client.execute_command("ACL SETUSER default +exists")
-    assert len(services.asked) == 2
+def test_a_hit_counts_its_view_once_for_each_reader(
+    guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path, views = make_hot(guest, services, post := services.article()), []
+    monkeypatch.setattr(readers, "_thread", Mock())
+    monkeypatch.setattr(readers, "_queue", Mock(put_nowait=views.append))
+
+    def views_after(address: str = "127.0.0.1", **headers: str) -> int:
+        assert is_hit(guest.client.get(path, headers=headers, REMOTE_ADDR=address))
+        return len(views)
+
+    assert [views_after(sec_purpose="prefetch"), views_after(sec_fetch_dest="empty"), views_after(user_agent="a bot")] == [
+        0,
+        0,
+        0,
+    ]
+    assert [views_after(), views_after(), views_after(user_agent="other"), views_after("127.0.0.2")] == [1, 1, 2, 3]
+    assert {article_id for article_id, _, _ in views} == {int(post["id"])}
+
+
+def test_nothing_is_cached_while_valkey_fails(join: Join, guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:
+    for reader in (guest, join("minji")):
+        path = make_hot(reader, services, services.article())
+        assert reader.get(path).status == 200 and services.asked == []
+        with server.client() as client:
+            client.execute_command("ACL SETUSER default -eval")  # Forbid the command that reads the feed to its end.
+            reader.get(path)
+            client.execute_command("ACL SETUSER default +eval")
+        assert len(services.asked) == 2
+        follower.catch_up_in_thread()  # The cache starts anew when it finds Valkey working again.
+
+
+def test_members_share_no_page_that_lacks_a_part_and_may_bypass_the_cache(join: Join, services: BoardServices) -> None:
+    minji, post = join("minji"), services.article()
+    for down in ("comment", "read-view"):
+        services.down = {down}
+        path = make_hot(minji, services, post)
+    services.down = set()
+    assert minji.get(path).status == 200 and len(services.asked) == 2
+    assert minji.get(path).status == 200 and len(services.asked) == 2
+    assert minji.client.get(path, headers={"Cache-Control": "no-cache"}).status_code == 200 and len(services.asked) == 4
 
 
 @pytest.mark.ci
@@ -88,6 +115,7 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
     jun.post("/u/minji/block", form_at="/u/minji")
     services.now.likes.add((post["id"], minji.id))
     path = make_hot(minji, services, post)
+    make_hot(guest, services, post)
     minjis_html, guests_html = minji.get(path).html, guest.get(path).html
     assert services.asked == []
     assert 'aria-pressed="true"' in minjis_html and f"/c/{comment['id']}/edit" in minjis_html
@@ -100,14 +128,18 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
 @pytest.mark.ci
 def test_hidden_posts_and_comments_are_not_cached_for_others(join: Join, guest: Visitor, services: BoardServices) -> None:
     boss, post, hidden_post = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
-    minji = join("minji")
+    minji, jun = join("minji"), join("jun")
     services.comment(post["id"], content="secret", hidden_reason="spam", writer_id=minji.id)
     # Staff and the comment's author may read the hidden comment, and their views make the post hot.
     for reader in (boss, minji):
         path = make_hot(reader, services, post)
         assert "secret" in reader.get(path).text
-    assert "secret" not in guest.get(path).html
-    assert guest.get(make_hot(boss, services, hidden_post)).status == 403
+    hidden_path = make_hot(boss, services, hidden_post)
+    for reader in (guest, jun):
+        assert "secret" not in reader.get(path).html
+        assert reader.get(hidden_path).status == 403
+    # What another member may see of the hidden comment is not shared with its author either.
+    assert "secret" in minji.get(path).text
 
 
 def test_comment_page_is_reused_when_its_etag_is_unchanged(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -133,12 +165,13 @@ def test_comment_page_is_reused_when_its_etag_is_unchanged(database: Any, monkey
 def test_hidden_post_read_by_its_author_or_staff_is_not_cached_while_read_view_lags(
     join: Join, guest: Visitor, services: BoardServices
 ) -> None:
-    minji = join("minji")
+    minji, jun = join("minji"), join("jun")
     for reader in (minji, join("boss", is_staff=True)):
         post = services.article(writer_id=minji.id)
         services.hold()
         post["hidden_reason"] = "spam"
-        assert guest.get(make_hot(reader, services, post)).status == 403
+        path = make_hot(reader, services, post)
+        assert (guest.get(path).status, jun.get(path).status) == (403, 403)
 
 
 @pytest.mark.ci
@@ -146,4 +179,6 @@ def test_responses_cached_for_staff_serve_staff_only(join: Join, guest: Visitor,
     boss = join("boss", is_staff=True)
     path = make_hot(boss, services, services.article())
     assert boss.get(path).status == 200 and services.asked == []
-    assert guest.get(path).status == 200 and len(services.asked) == 2
+    for reader in (guest, join("minji")):
+        services.asked.clear()
+        assert reader.get(path).status == 200 and len(services.asked) == 2

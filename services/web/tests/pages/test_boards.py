@@ -6,22 +6,14 @@ and "수다" (chat).
 """
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import pytest
 from board_services import BoardServices
-from board_web.live.update_counter import updates
 from page_visitor import Visitor
 
 Join = Callable[..., Visitor]
-
-
-@pytest.fixture(autouse=True)
-def _guests_share_lists() -> Iterator[None]:
-    """Switch on the cache of guests' pages, which works only while live updates are connected."""
-    updates.increment()
-    yield
-    updates.disconnect()
+pytestmark = pytest.mark.usefixtures("web_cache")  # So a guest sees a change only if it has invalidated the cache.
 
 
 def menu(visitor: Visitor) -> list[str]:

@@ -5,13 +5,18 @@ from unittest.mock import Mock
 
 import pytest
 from board_services import BoardServices
+from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.counting.models import Views
 from board_web.counting.reading import readers
+from board_web.pages import home_output
+from board_web.pages.views import lists
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.test import Client
 from page_visitor import Visitor
+from rest_framework.renderers import JSONRenderer
 from service_suite import client_of
+from servicekit.outbox.changes import changes
 
 Join = Callable[..., Visitor]
 
@@ -39,6 +44,36 @@ def test_one_request_gives_names_boards_and_counts(join: Join, services: BoardSe
     assert (home["items"][0]["writer_name"], home["popular"]) == ("minji", None)
     services.down.add("article")
     assert Client().get("/v1/home").status_code == 503
+
+
+def test_the_json_is_what_its_serializer_describes(join: Join, services: BoardServices) -> None:
+    minji = User.objects.get(id=join("minji").id)
+    services.comment(services.article(writer_id=minji.id, like_count=1, pinned=True, excerpt="text")["id"])
+    services.article()
+    for services.down in (set(), {"read-view", "popular"}):
+        home = lists.home_lists(minji, 20, board.NEWEST, None)
+        assert home.items and home.pinned and (home.popular or services.down)
+        assert JSONRenderer().render(home_output.as_json(home)) == JSONRenderer().render(home_output.HomeOutput(home).data)
+
+
+@pytest.mark.ci
+@pytest.mark.usefixtures("web_cache")
+def test_members_share_the_lists_and_keep_their_own_marks(join: Join, services: BoardServices) -> None:
+    minji, jun = join("minji"), join("jun")
+    post = services.article(created_at="2999-01-01T00:00:00.000Z", writer_id=join("pest").id)
+
+    def unread_marks() -> list[list[bool]]:
+        homes = [client_of(int(member.id)).get("/v1/home").json() for member in (minji, jun)]
+        return [[item["is_unread"] for item in home["items"]] for home in homes]
+
+    assert unread_marks() == [[True], [True]]
+    minji.get(f"/a/{post['id']}")
+    jun.post("/u/pest/block", form_at="/u/pest")
+    services.asked.clear()
+    assert (unread_marks(), services.asked) == ([[False], []], [])
+    services.article(created_at="2999-01-01T00:00:00.000Z")
+    changes.invalidate("read_view")
+    assert unread_marks() == [[True, False], [True]]
 
 
 def test_cursors_list_each_post_once_without_drills_and_blocked_people(join: Join, services: BoardServices) -> None:

@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 from board_services import BoardServices
 from board_web.accounts.models import User
-from board_web.caching import hot_posts
 from board_web.console import contents
 from event_histories import BEGIN, History
 
@@ -43,11 +42,8 @@ def test_a_typed_poll_is_kept_sent_and_offered_for_editing(join: Join, services:
     assert author.post(path, **post, options="", version=2).status == 303 and article["poll"] is None
 
 
-def test_each_reader_of_a_hot_post_sees_only_their_own_vote(
-    join: Join, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(hot_posts, "HOT_VIEWS", 1)
-    monkeypatch.setattr(hot_posts.changes, "is_quiet", lambda key: True)
+@pytest.mark.usefixtures("web_cache")
+def test_each_reader_of_a_hot_post_sees_only_their_own_vote(join: Join, guest: Any, services: BoardServices) -> None:
     voter, other = join("minji", language="en"), join("junho", language="en")
     path = f"/a/{services.article(poll=POLL | {'names_shown': False, 'closes_at': '2999-01-01T00:00:00.000Z'})['id']}"
     assert voter.post(f"{path}/vote", path, choice0=0, choice1=1, version=1).location == f"{path}#poll"

@@ -6,7 +6,6 @@ The form is at /mod/site. `current.site` is the process's cached copy of the `Si
 from collections.abc import Callable, Iterator
 
 import pytest
-from board_web.live.update_counter import updates
 from board_web.site.current import current
 from board_web.site.models import RULES_MAX, Site
 from django.db import connection
@@ -25,11 +24,11 @@ FORM = {
 def _forget_the_site() -> Iterator[None]:
     yield
     current.site = Site()
-    updates.disconnect()
 
 
+@pytest.mark.ci
+@pytest.mark.usefixtures("web_cache")
 def test_staff_name_the_board_and_every_page_follows_at_once(join: Join, guest: Visitor) -> None:
-    updates.increment()  # enables the cache of lists for guests
     assert "<title>board</title>" in guest.get("/").html and "규칙이 없습니다" in guest.get("/rules").text  # "There are no rules"
     staff = join("olga", is_staff=True)
     assert staff.post("/mod/site", **FORM).status == 303

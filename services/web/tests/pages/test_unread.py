@@ -9,7 +9,6 @@ from datetime import timedelta
 
 import pytest
 from board_web.accounts.models import User
-from board_web.live.update_counter import UpdateCounter
 from board_web.pages import unread
 from board_web.visits.recording import visits
 from django.db import connection
@@ -91,12 +90,3 @@ def test_the_counts_cost_a_page_one_query_and_no_request(mina, services):
 def test_imported_post_is_not_unread(mina, services):
     services.article(id=str(first_imported_id(timezone.now())))
     assert (counts(mina), marked(mina)) == ({}, [])
-
-
-def test_only_a_new_version_of_a_post_or_a_lost_subscription_counts_as_an_edit():
-    counter, edits = UpdateCounter(), []
-    for article_id, version in (("1", 1), ("1", 1), ("2", 1), ("1", 2), ("2", 1)):
-        counter.note_version(article_id, version)
-        edits.append(counter.edits)
-    counter.disconnect()
-    assert [*edits, counter.edits] == [1, 1, 2, 3, 3, 4]

@@ -17,18 +17,21 @@ from typing import Any
 
 import pytest
 from board_rules.reading.lease import lease
+from board_rules.reading.policy import admits, audience_of
 from board_rules.reading.routes import Rule, rule_of
 from board_services import BoardServices, Question, Refusal
 from board_web.accounts import admission, keys, standing
 from board_web.accounts.models import User
-from board_web.caching import guest_pages, hot_posts
 from board_web.live import badges, filtering
 from board_web.live.feed import encode
-from board_web.live.update_counter import updates
 from django.db import connections
 from django.urls import URLResolver, get_resolver, resolve
 from page_visitor import PASSWORD, Visitor
 from private_reading import Reading, reading
+from service_suite import client_of
+from servicekit.outbox.changes import changes
+from servicekit.runtime.change_feed import EVERYTHING
+from web_cache import is_hit
 
 __all__ = ["reading"]
 Join = Callable[..., Visitor]
@@ -59,13 +62,13 @@ def paths(*rules: Rule) -> list[str]:
 def post_id(services: BoardServices, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> str:
     """The id of a post titled "the minutes" on board 1.
 
-    While that board is private, the services withhold the post from requests without a token.
+    While that board is private, the services withhold the post from callers outside its audience.
     """
     usual_answer, article_id = services.answer, services.article(title="the minutes")["id"]
 
     def withhold(request: Question) -> Any:
         body = usual_answer(request)
-        if reading.boards[1] == "everybody" or request.caller is not None or "the minutes" not in str(body):
+        if admits(reading.boards[1], audience_of(request.caller)) or "the minutes" not in str(body):
             return body
         if "items" not in body:
             raise Refusal(404, "not_found")
@@ -123,19 +126,13 @@ def test_form_with_login_fields_is_authorized_as_that_member(join: Join, guest: 
 
 
 @pytest.mark.ci
-def test_caches_keep_audiences_and_revisions_apart(
-    join: Join, guest: Visitor, reading: Reading, post_id: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # Enable the caches of guests' pages and of popular posts, and keep their entries from expiring. The first needs `mark`,
-    # the count of live updates, to be a number. The second needs HOT_VIEWS views of a post, and no recent change (`is_quiet`).
-    monkeypatch.setattr(updates, "mark", -1)
-    monkeypatch.setattr(guest_pages, "TTL_SECONDS", 600)
-    for name, value in {"TTL_SECONDS": 600, "HOT_VIEWS": 1, "_pages": {}}.items():
-        monkeypatch.setattr(hot_posts, name, value)
-    monkeypatch.setattr(hot_posts.changes, "is_quiet", lambda key: True)
+@pytest.mark.usefixtures("web_cache")
+def test_caches_keep_audiences_and_revisions_apart(join: Join, guest: Visitor, reading: Reading, post_id: str) -> None:
     member, cached_paths = join("mina"), ("/", "/b/free", "/feed.atom", f"/a/{post_id}")
-    assert all("the minutes" in guest.get(path).text for path in cached_paths * 2)  # Fills the caches, then hits them.
+    assert all("the minutes" in guest.get(path).text for path in cached_paths)
+    assert all(is_hit(guest.get(path).response) for path in cached_paths)
     reading.set(boards={1: "members"})
+    changes.invalidate(EVERYTHING)  # As the article service does with a new policy.
     token = keys.token_for(User.objects.get(), timedelta(hours=1))
     assert b"the minutes" in guest.client.get("/feed.atom", headers={"Authorization": f"Bearer {token}"}).content
     for path in cached_paths:
@@ -144,6 +141,20 @@ def test_caches_keep_audiences_and_revisions_apart(
         assert not re.search("the minutes|자유", guest.get(path).html), path  # 자유 is the name of board 1.
     # The console shows raw Kafka records, which would reveal the private posts.
     assert member.get("/console/topics").status == 403
+
+
+@pytest.mark.ci
+@pytest.mark.usefixtures("web_cache")
+def test_members_share_nothing_across_scopes_even_if_the_feed_lacks_a_new_policy(
+    join: Join, reading: Reading, post_id: str
+) -> None:
+    staff, member = client_of(int(join("olga", is_staff=True).id), staff=True), client_of(int(join("mina").id))
+    paths = ("/v1/home", f"/v1/threads/{post_id}")
+    assert all(b"the minutes" in member.get(path).content for path in paths)
+    reading.set(boards={1: "staff"})
+    for path in paths:
+        assert b"the minutes" in staff.get(path).content
+        assert b"the minutes" not in member.get(path).content
 
 
 def test_only_staff_can_read_while_the_policy_is_unknown(join: Join, guest: Visitor, reading: Reading, post_id: str) -> None:

@@ -7,6 +7,7 @@ import hashlib
 
 from servicekit.outbox.publishing import publish
 
+from board_web import own_changes
 from board_web.accounts import events, selectors, standing
 from board_web.accounts.models import Profile, User
 
@@ -25,6 +26,7 @@ def change(user: User, *, about: str, picture: bytes | None) -> None:
         user.save(update_fields=["version"])
         publish(events.updated(user))
     selectors.forget_names()  # The cache of names also holds the picture's hash.
+    own_changes.announce()
 
 
 def clear(user: User, *, by: User | None, reason: str = "") -> None:

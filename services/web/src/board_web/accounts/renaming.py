@@ -6,6 +6,7 @@ from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import FieldForbidden
 
+from board_web import own_changes
 from board_web.accounts import events, former_names, past_names, selectors, services, standing
 from board_web.accounts.models import User
 from board_web.accounts.names import fold, parse_name, plain, skeleton
@@ -30,6 +31,7 @@ def change_own(user: User, name: str) -> None:
             raise FieldForbidden("name", f"it can be changed again at {format_time(allowed_at)}", "name_too_soon")
         _rename(user, name, by=None)
     selectors.forget_names()
+    own_changes.announce()
 
 
 def change_as_staff(user: User, name: str, *, by: User, reason: str = "") -> None:
@@ -42,6 +44,7 @@ def change_as_staff(user: User, name: str, *, by: User, reason: str = "") -> Non
         _rename(user, name, by=by)
         decision.save(force_insert=True)
     selectors.forget_names()
+    own_changes.announce()
 
 
 def dismiss_notice(user: User, shown_name: str) -> None:

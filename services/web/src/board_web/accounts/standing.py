@@ -16,6 +16,7 @@ from django.db.models import Q
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import BadInput, FieldConflict, NotFound
 
+from board_web import own_changes
 from board_web.accounts import events, selectors
 from board_web.accounts.models import FirstStaff, Invitation, SecondFactor, User
 from board_web.accounts.revoking import revoke_tokens
@@ -142,3 +143,4 @@ def record(user: User, decision: Decision) -> None:
     decision.save(force_insert=True)
     publish(events.updated(user, staff_id=decision.staff_id))
     selectors.forget_names()
+    own_changes.announce()

@@ -16,7 +16,7 @@ from servicekit.rest.problems import FieldConflict
 from board_web.app_api.member_view import MemberView, member_of
 from board_web.clients import board
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.pages.api import HomeArticleOutput
+from board_web.pages.home_output import HomeArticleOutput
 from board_web.pages.new_comments import leave_out
 from board_web.pages.read_counts import add_views
 from board_web.saved import posts

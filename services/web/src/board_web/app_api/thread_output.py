@@ -13,7 +13,7 @@ from servicekit.rest.fields import IdField, TimeField
 from board_web.clients import board
 from board_web.clients.board import Json
 from board_web.clients.schemas import Comment
-from board_web.pages.api import HomeBoardOutput
+from board_web.pages.home_output import HomeBoardOutput, board_as_json
 from board_web.pages.templatetags.board import thread_contents
 from board_web.pages.thread_reading import Thread
 from board_web.ui.people import picture_path
@@ -121,9 +121,8 @@ def _text(text: Mapping[str, Any], html: str, field_names: tuple[str, ...]) -> J
 
 def _article(thread: Thread, html: str, poll: Json | None) -> Json:
     article = thread.article
-    article_board = board.boards.by_id(article["board_id"])
     return _text(article, html, _ARTICLE_FIELDS) | {
-        "board": HomeBoardOutput(article_board).data if article_board is not None else None,
+        "board": board_as_json(board.boards.by_id(article["board_id"])),
         "comment_count": thread.comments["comment_count"] if thread.comments is not None else None,
         "hidden_reason": article.get("hidden_reason", ""),
         "is_emptied": article.get("is_emptied", False),

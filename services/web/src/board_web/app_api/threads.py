@@ -6,12 +6,10 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.renderers import JSONRenderer
 from rest_framework.request import Request
 from servicekit.rest.parsing import query_of
-from servicekit.runtime import change_feed
 
-from board_web.accounts.models import User
 from board_web.app_api import thread_output
 from board_web.caching.guest_pages import share_with_guests
-from board_web.caching.hot_posts import PageView
+from board_web.caching.shared_thread import SharedThread
 from board_web.clients import board
 from board_web.pages import thread_reading
 from board_web.pages.api import ReaderView
@@ -30,8 +28,7 @@ class ThreadView(ReaderView):
         """
         query = query_of(request, ThreadQuery)
         user = reader_of(request._request)
-        is_staff = user is not None and user.is_staff
-        cache = PageView(article_id, query["cursor"], is_staff=is_staff, api_query=tuple(query.items()))
+        cache = SharedThread(request._request, user, article_id, tuple(query.items()), from_read_view=False)
         article, comments = thread_reading.fetch(
             cache,
             user,
@@ -41,11 +38,6 @@ class ThreadView(ReaderView):
         thread = thread_reading.for_reader(article, comments, user)
         if user is None:
             article["liked"] = False
-        response = _render(thread, user)
-        response["Content-Type"] = JSONRenderer.media_type
-        return share_with_guests(request._request, response, change_feed.of_subject(article_id))
-
-
-def _render(thread: thread_reading.Thread, user: User | None) -> HttpResponse:
-    poll = polls.results(int(thread.article["id"]), user) if thread.article.get("has_poll") else None
-    return HttpResponse(JSONRenderer().render(thread_output.as_json(thread, poll)))
+        poll = polls.results(article_id, user) if article.get("has_poll") else None
+        body = JSONRenderer().render(thread_output.as_json(thread, poll))
+        return share_with_guests(request._request, HttpResponse(body, content_type=JSONRenderer.media_type), *cache.groups)

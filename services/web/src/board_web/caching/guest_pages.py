@@ -8,24 +8,27 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any, TypeVar
 
+from cachetools import TTLCache
 from django.conf import settings
 from django.contrib.auth.models import AnonymousUser
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
-from django.utils.translation import get_language
 from servicekit.rest.caching import cacheable
 from servicekit.rest.serving.asgi import Scope, environ_of
 from servicekit.runtime import change_feed
 
-from board_web.clients import board, reader
+from board_web import own_changes
+from board_web.accounts.selectors import forget_names
+from board_web.caching.follower import follower
 from board_web.counting.reading import readers
-from board_web.site.current import current
-from board_web.ui.context import choices_of
-from board_web.ui.origin import origin_of
 
 VIEW_OF = "Gateway-Cache-View-Of"  # A directive with the id of the post whose view each hit counts.
 LIST_GROUPS = (change_feed.of_projection("read_view"), change_feed.of_projection("popular"), change_feed.of_publisher("article"))
 View = Callable[..., HttpResponse]
 ResponseT = TypeVar("ResponseT", bound=HttpResponseBase)
+# A reader counts once in ten minutes anyway. Skipping their repeated hits here spares the queue of views and Valkey.
+RECENT_VIEWS_MAX, RECENT_VIEW_SECONDS = 4096, 60.0
+_VIEWER_HEADERS = (b"user-agent", b"sec-fetch-dest", b"sec-purpose")  # They decide whose view it is, and whether it counts.
+_recent_views = TTLCache[int, None](RECENT_VIEWS_MAX, RECENT_VIEW_SECONDS)  # By a hash of the post and the reader.
 
 
 def is_guest(request: HttpRequest) -> bool:
@@ -41,7 +44,7 @@ def share_with_guests(request: HttpRequest, response: ResponseT, *groups: str, v
         return response
     if view_of is not None:
         response[VIEW_OF] = str(view_of)
-    return cacheable(response, *groups, is_personal=False)
+    return cacheable(response, *groups, own_changes.GROUP, is_personal=False)
 
 
 def cached_for_guests(view: View) -> View:
@@ -55,15 +58,18 @@ def cached_for_guests(view: View) -> View:
 
 
 def count_view(scope: Scope, article_id: int) -> None:
-    """Count a hit on a post's page as its view would. This does not block."""
+    """Count a hit on a post's page as its view would. Call it in the event loop, which it does not block."""
+    address, _ = scope["client"] or ("", 0)
+    view = hash((article_id, address, *[header for header in scope["headers"] if header[0] in _VIEWER_HEADERS]))
+    if view in _recent_views:
+        return
+    _recent_views[view] = None
     request = HttpRequest()
     request.META = environ_of(scope, b"")
     request.user = AnonymousUser()
     readers.reads(request, article_id)
 
 
-def cache_key(request: HttpRequest) -> tuple[Any, ...]:
-    """Return a key that is equal for guests who get the same page, as long as the posts on it stay the same."""
-    address = origin_of(request) + request.get_full_path()
-    revisions = current.revision, board.boards.revision, reader.scope().cache_key  # Site settings, boards, permissions.
-    return address, get_language(), revisions, *choices_of(request).items()  # The choices are preference cookies.
+def follow_names() -> None:
+    """Clear this process's cache of names when another process changes a person, so that no new entry has the old name."""
+    follower.watch(own_changes.GROUP, forget_names)

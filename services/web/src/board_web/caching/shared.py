@@ -6,6 +6,7 @@ Guests do not use it. Their whole responses are cached, and one that was made fr
 import json
 import time
 from collections.abc import Collection, Hashable
+from typing import Generic, TypeVar
 
 from django.http import HttpRequest
 
@@ -15,23 +16,25 @@ from board_web.caching.keys import NO_CACHE_HEADERS
 from board_web.caching.store import Entry, store
 from board_web.clients import reader
 
+Value = TypeVar("Value")
 
-class Shared:
+
+class Shared(Generic[Value]):
     """One request's access to the entry with this key. Create it before the request asks any service for the entry's content.
 
     Only readers who may read the same boards share an entry, and staff share none with members. A value must be JSON. It is
-    stored encoded, so each reader gets a copy that they may change.
+    stored encoded, so each reader gets a copy that they may change, with lists in place of tuples.
     """
 
-    def __init__(self, request: HttpRequest, user: User | None, key: Hashable, groups: Collection[str]) -> None:
+    def __init__(self, request: HttpRequest | None, user: User | None, key: Hashable, groups: Collection[str]) -> None:
         self._requested_at = time.monotonic()
         self._groups = groups
         self._user = user
-        has_no_cache = any(name.decode() in request.headers for name in NO_CACHE_HEADERS)
-        self._is_used = user is not None and store.is_active and not has_no_cache
+        may_be_cached = request is not None and not any(name.decode() in request.headers for name in NO_CACHE_HEADERS)
+        self._is_used = user is not None and store.is_active and may_be_cached
         self._key = (key, reader.scope().cache_key, user is not None and user.is_staff)
 
-    def get(self) -> object | None:
+    def get(self) -> Value | None:
         """Return a copy of the shared value, or None if it has to be made."""
         if not self._is_used or not store.has(self._key):
             return None
@@ -39,7 +42,7 @@ class Shared:
         entry = store.get(self._key)
         return None if entry is None else json.loads(entry.value)
 
-    def put(self, value: object) -> None:
+    def put(self, value: Value) -> None:
         """Share a value. It must have nothing that only this reader may see."""
         if self._is_used and self._user is not None:
             encoded = json.dumps(value)

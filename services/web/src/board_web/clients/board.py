@@ -21,6 +21,7 @@ from django.conf import settings
 from servicekit.rest import service_key
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 
+from board_web import own_changes
 from board_web.accounts.models import User
 from board_web.clients import comment_cache, like_cache, reader
 from board_web.clients.http import Refused, ask
@@ -380,7 +381,7 @@ class Boards:
         self._lock = threading.Lock()
         self._items: list[Board] = []
         self._ask_at = 0.0  # When the next refresh is due, on the monotonic clock.
-        self.revision = 0  # Incremented by every refresh, for use in cache keys.
+        self.revision = 0  # Incremented by every refresh.
         self._policy_revision = ""
 
     def all(self) -> list[Board]:
@@ -439,6 +440,7 @@ def board_create(user: User, fields: Json) -> None:
     ask("POST", f"{settings.ARTICLE_URL}/v1/boards", user=user, body=fields)
     lease.expire()  # Drops this process's cached copy of who may read which board.
     boards.reload()
+    own_changes.announce()
 
 
 def board_change(user: User, board_id: str, fields: Json) -> None:
@@ -446,6 +448,7 @@ def board_change(user: User, board_id: str, fields: Json) -> None:
     ask("PATCH", f"{settings.ARTICLE_URL}/v1/boards/{board_id}", user=user, body=fields)
     lease.expire()
     boards.reload()
+    own_changes.announce()
 
 
 def site_reading() -> Json:

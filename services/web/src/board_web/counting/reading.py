@@ -16,6 +16,7 @@ from board_web.networks import network_of
 log = logging.getLogger(__name__)
 QUEUE_MAX = 1000
 BACKOFF_SECONDS = 2.0  # How long counting pauses after a failure.
+WARNING_SECONDS = 60.0  # A full queue is logged at most this often.
 BOT = re.compile(r"bot\b|crawl|spider|slurp", re.IGNORECASE)  # Matches the User-Agent of crawlers.
 # A phone's model may match too, as CUBOT X30, M bot 60 and Spider 8 do. It follows the Android version and perhaps a locale.
 # A crawler that poses as a phone names itself elsewhere. Apps also repeat the maker, in places of their own.
@@ -31,6 +32,7 @@ class Readers:
         self._queue: queue.Queue[tuple[int, str, str | None]] = queue.Queue(QUEUE_MAX)
         self._lock = threading.Lock()
         self._thread: threading.Thread | None = None
+        self._warn_at = 0.0
 
     def reads(self, request: HttpRequest, article_id: int) -> None:
         """Count this request as a view of the post, unless it comes from a bot, a prefetch or the page's own script."""
@@ -49,7 +51,12 @@ class Readers:
         try:
             self._queue.put_nowait((article_id, reader_of(request), _guest_network(request)))
         except queue.Full:
-            log.warning("too many views at once; one of article %d is not counted", article_id)
+            self._warn_of_overflow()
+
+    def _warn_of_overflow(self) -> None:
+        if time.monotonic() >= self._warn_at:
+            self._warn_at = time.monotonic() + WARNING_SECONDS
+            log.warning("too many views at once; some are not counted")
 
     def _run(self) -> None:
         client = valkey.connect()

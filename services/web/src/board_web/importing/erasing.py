@@ -6,6 +6,7 @@ from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import NotFound, Unavailable
 from servicekit.upkeep.erasing.waiting import NotErased
 
+from board_web import own_changes
 from board_web.accounts import events, selectors, standing
 from board_web.accounts.models import Departure, User
 from board_web.clients.http import Refused
@@ -31,6 +32,7 @@ def author_erase(author: Author, *, by: User, reason: str) -> None:
         publish(events.deleted(author.pk, author.user.version + 1))
         User._base_manager.filter(id=author.pk).delete()  # This cascades to the name and to the files' rows.
     selectors.forget_names()
+    own_changes.announce()
 
 
 def erase_unused(began: datetime) -> None:

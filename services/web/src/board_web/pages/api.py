@@ -3,7 +3,6 @@
 from http import HTTPStatus
 from typing import Any
 
-from board_rules.reading._lag import may_be_stale_field
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.exceptions import APIException
@@ -20,8 +19,8 @@ from board_web.clients import board
 from board_web.clients.http import Refused
 from board_web.counting.reading import readers
 from board_web.counting.selectors import views_of
+from board_web.pages import home_output
 from board_web.pages.views import lists
-from board_web.ui.people import picture_path
 from board_web.ui.reading import reader_of
 
 
@@ -30,58 +29,6 @@ class HomeQuery(PageQuery):
     sort = serializers.ChoiceField(
         list(lists.HOME_SORTS), default=board.NEWEST, help_text="`active`: by the last comment. A cursor keeps its own order."
     )
-
-
-class HomeBoardOutput(serializers.Serializer[Any]):
-    id = IdField()
-    slug = serializers.CharField()
-    name_ko = serializers.CharField()
-    name_en = serializers.CharField()
-
-
-class HomeEntryFields(serializers.Serializer[Any]):
-    """What posts and popular posts have in common."""
-
-    title = serializers.CharField()
-    board_id = IdField()
-    board = HomeBoardOutput(allow_null=True, help_text="Null while the board is too new to be known here.")
-    writer_id = IdField(allow_null=True)
-    writer_name = serializers.CharField(source="writer", allow_null=True)
-    like_count = serializers.IntegerField()
-    comment_count = serializers.IntegerField()
-    view_count = serializers.IntegerField()
-
-
-class HomeArticleOutput(HomeEntryFields):
-    id = IdField()
-    excerpt = serializers.CharField(help_text="The beginning of the content, as Markdown.")
-    picture = serializers.CharField(allow_null=True, help_text="The path of its first picture. Add /thumbnail for a small one.")
-    writer_is_staff = serializers.BooleanField(source="by_staff")
-    writer_picture = serializers.SerializerMethodField(help_text="The path of the writer's profile picture.")
-    created_at = serializers.CharField()
-    last_comment_at = serializers.CharField(allow_null=True)
-    pinned = serializers.BooleanField(default=False)
-    is_unread = serializers.BooleanField(default=False, help_text="Whether the caller has yet to open its page.")
-    new_comments = serializers.IntegerField(default=0, help_text="The comments since the caller last opened its page.")
-
-    def get_writer_picture(self, article: dict[str, Any]) -> str | None:
-        return picture_path(article["writer_id"], article["picture_hash"])
-
-
-class HomePopularOutput(HomeEntryFields):
-    article_id = IdField()
-    score = serializers.FloatField()
-
-
-class HomeOutput(serializers.Serializer[Any]):
-    items = HomeArticleOutput(many=True)
-    next_cursor = serializers.CharField(allow_null=True, help_text="Null on the last page. Earlier ones may be short or empty.")
-    sort = serializers.CharField(help_text="The order of the items: `new` until the requested one is available.")
-    pinned = HomeArticleOutput(many=True, help_text="With the first page: the notices. They are in the list too.")
-    popular = HomePopularOutput(many=True, allow_null=True, help_text="With the first page: today's. Null during an outage.")
-    boards = HomeBoardOutput(many=True, help_text="The boards of the menu.")
-    behind_seconds = serializers.IntegerField(help_text="How far read-view's consumer lags behind Kafka. Normally 0.")
-    may_be_stale = may_be_stale_field()
 
 
 class ViewCountOutput(serializers.Serializer[Any]):
@@ -104,15 +51,16 @@ class ReaderView(APIView):
 
 
 class HomeView(ReaderView):
-    @extend_schema(operation_id="home_list", parameters=[HomeQuery], responses=HomeOutput)
+    @extend_schema(operation_id="home_list", parameters=[HomeQuery], responses=home_output.HomeOutput)
     def get(self, request: Request) -> Response:
         """The home page's lists, with names, boards and all counts.
 
         Posts of the drills, and of people whom the caller has blocked, are left out. A new post appears after a moment.
         """
         query = query_of(request, HomeQuery)
-        home = lists.home_lists(reader_of(request._request), query["page_size"], query["sort"], query["cursor"])
-        return share_with_guests(request._request, Response(HomeOutput(home).data), *LIST_GROUPS)
+        user = reader_of(request._request)
+        home = lists.home_lists(user, query["page_size"], query["sort"], query["cursor"], request._request)
+        return share_with_guests(request._request, Response(home_output.as_json(home)), *LIST_GROUPS)
 
 
 class ViewsView(ReaderView):

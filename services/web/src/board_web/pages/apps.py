@@ -19,11 +19,17 @@ def follow_unread() -> None:
     unread.follow()
 
 
+def follow_names() -> None:
+    from board_web.caching import guest_pages
+
+    guest_pages.follow_names()
+
+
 class PagesConfig(ServiceConfig):
     name = "board_web.pages"
     label = "pages"
     after_purge = (forget_writes,)  # Called by the purge, which erases deleted texts from disk.
-    beside_pages = (follow_unread,)  # Starts the thread that caches the newest posts, for unread counts.
+    beside_pages = (follow_unread, follow_names)  # They keep the caches of the newest posts and of names up to date.
 
     def ready(self) -> None:
         catalogs.install()

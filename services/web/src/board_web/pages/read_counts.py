@@ -15,7 +15,8 @@ def add_views(articles: list[Article], reader: User | None = None) -> None:
     """Set `view_count` on each post. If it was opened, set `seen` (last visit) and `new_comments`, else `is_unread`."""
     if not articles:
         return
-    thumbnails.drop_unavailable(articles)  # Every list passes here. Only one with pictures costs a query.
+    if any(article.get("picture") for article in articles):  # Every list passes here. Only one with pictures costs a query.
+        thumbnails.drop_unavailable(articles)
     ids = {int(article["id"]) for article in articles}
     view_counts, last_visits = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
     since = unread.since(reader) if reader is not None else ""  # Older posts never count as unread.

@@ -4,7 +4,7 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 
 from board_web.accounts.models import User
-from board_web.caching.hot_posts import PageView
+from board_web.caching.shared_thread import SharedThread
 from board_web.clients.http import part, part_or_none
 from board_web.clients.schemas import Article, Comment, ThreadPage
 from board_web.pages.read_counts import add_views
@@ -28,9 +28,9 @@ class Thread:
 
 
 def fetch(
-    cache: PageView, user: User | None, get_article: Callable[[], Article], get_comments: Callable[[], ThreadPage]
+    cache: SharedThread, user: User | None, get_article: Callable[[], Article], get_comments: Callable[[], ThreadPage]
 ) -> tuple[Article, ThreadPage | None]:
-    """Get the post and, unless they are cached, its comments concurrently. Raises Refused or Unavailable."""
+    """Get the post and, unless they are shared, its comments concurrently. Raises Refused or Unavailable."""
     comments = cache.comments()
     if comments is not None:
         return get_article(), comments

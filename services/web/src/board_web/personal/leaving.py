@@ -6,6 +6,7 @@ Only the id remains, in a `Departure` row. The name becomes available again, bec
 from servicekit.outbox.publishing import now, publish
 from servicekit.rest.problems import FieldForbidden, Unavailable
 
+from board_web import own_changes
 from board_web.accounts import events, limits, selectors, standing
 from board_web.accounts.models import Departure, FirstStaff, User
 from board_web.clients.http import Refused
@@ -48,3 +49,4 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
         reports.close_without_copy(user)
         User.objects.filter(id=user_id).delete()  # This cascades to the rows that refer to the user.
     selectors.forget_names()  # Clears the cache of names.
+    own_changes.announce()

@@ -11,6 +11,7 @@ from django.db import Error, connection
 from django.db.models import Value
 from django.db.models.functions import Concat
 
+from board_web import own_changes
 from board_web.site import zone
 from board_web.site.models import ONLY_ID, Site, Step
 
@@ -45,6 +46,7 @@ class Current:
         """Store these fields of the site, and leave the others as they are."""
         Site.objects.update_or_create(id=ONLY_ID, defaults=fields)
         self.load()
+        own_changes.announce()
 
     def mark_saved(self, step: Step) -> None:
         """Record that staff have saved this step of the set-up checklist. `saved_steps` is a space-separated list."""

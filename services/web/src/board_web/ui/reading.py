@@ -17,7 +17,7 @@ from django.http import HttpRequest, HttpResponse
 from rest_framework.exceptions import AuthenticationFailed, NotAuthenticated
 from rest_framework.request import Request
 from servicekit.rest import problems
-from servicekit.rest.identity import TokenAuthentication
+from servicekit.rest.identity import Caller, TokenAuthentication
 
 from board_web.accounts.models import User
 from board_web.clients import reader
@@ -43,9 +43,17 @@ def reader_of(request: HttpRequest) -> User | None:
     caller = credentials[0] if credentials else None  # Without a valid token, the session decides.
     if caller is None and getattr(getattr(view, "cls", None), "ignores_session", False):
         return None
-    # Revoking tokens raises the account's `token_generation`. The query also catches a revocation that the Valkey cache lacks.
-    user = User.objects.filter(id=caller.id, token_generation__lte=caller.generation).first() if caller else user_of(request)
+    user = _account_of(caller) if caller else user_of(request)
     return user if user is not None and user.is_active else None
+
+
+def _account_of(caller: Caller) -> User | None:
+    """Return the account of a token. The query is raw SQL, because building it in the ORM would take a third of a cached read."""
+    # Revoking tokens raises the account's `token_generation`. The query also catches a revocation that the Valkey cache lacks.
+    sql = "SELECT * FROM account WHERE id = %s AND token_generation <= %s"
+    user = next(iter(User.objects.raw(sql, [caller.id, caller.generation])), None)
+    is_imported_author = user is not None and user.folded_name.startswith("#")  # `UserManager` omits these rows too.
+    return None if is_imported_author else user
 
 
 @receiver(user_logged_in)

@@ -17,11 +17,10 @@ from django.template.loader import render_to_string
 from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime import change_feed
 
 from board_web.accounts.models import User
-from board_web.caching import hot_posts
 from board_web.caching.guest_pages import share_with_guests
+from board_web.caching.shared_thread import SharedThread
 from board_web.clients import board
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Article, Comment, ThreadPage
@@ -49,13 +48,13 @@ PARTICIPANTS_MAX = 16
 
 @require_safe
 def show(request: HttpRequest, article_id: int) -> HttpResponse:
-    """Show a post with a page of its comments. `page_cache` shares a popular post's data and guest page for one second."""
+    """Show a post with a page of its comments. Guests share the whole page, and members the services' responses."""
     user, own_writes = user_of(request), OwnWrites(request.session)
     cursor = request.GET.get("after")
     if own_writes.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    page_cache = hot_posts.PageView(article_id, cursor, is_staff=user is not None and user.is_staff)
-    article, comments = _read(page_cache, article_id, cursor, user, own_writes)
+    cache = SharedThread(request, user, article_id, cursor, from_read_view=True)
+    article, comments = _read(cache, article_id, cursor, user, own_writes)
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)  # Counts the view.
     if cursor and comments is not None and not comments["items"]:
@@ -88,8 +87,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     }
     if settings.SESSION_COOKIE_NAME in request.COOKIES:  # `clear_thread` marks the notifications about this post as read.
         return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
-    groups = change_feed.of_subject(article_id), change_feed.of_document("read_view", "article", article_id)
-    return share_with_guests(request, render(request, "pages/article.html", context), *groups, view_of=article_id)
+    return share_with_guests(request, render(request, "pages/article.html", context), *cache.groups, view_of=article_id)
 
 
 def _participants(texts: list[Article | Comment]) -> list[Article | Comment]:
@@ -107,20 +105,20 @@ def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]
 
 
 def _read(
-    page_cache: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own_writes: OwnWrites
+    cache: SharedThread, article_id: int, cursor: str | None, user: User | None, own_writes: OwnWrites
 ) -> tuple[Article, ThreadPage | None]:
     """Fetch the post and a page of its comments, which is None while their service is down. Raises Refused or Unavailable."""
     # If this visitor has just edited or moderated the post, skip the cache and ask for at least the versions that they wrote.
     version, moderation_version = own_writes.version_of(article_id), own_writes.version_of(article_id, "moderation_version")
 
     def get_article() -> Article:
-        cached = None if version or moderation_version else page_cache.article(user)
+        cached = None if version or moderation_version else cache.article(user)
         return cached or board.article(article_id, user=user, at_least=version, moderation_at_least=moderation_version)
 
     def get_comments() -> ThreadPage:
         return board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)
 
-    article, comments = thread_reading.fetch(page_cache, user, get_article, get_comments)
+    article, comments = thread_reading.fetch(cache, user, get_article, get_comments)
     return own_writes.complete(article), comments  # `complete` merges in the visitor's newer changes.
 
 

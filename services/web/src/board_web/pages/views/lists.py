@@ -22,7 +22,8 @@ from servicekit.upkeep.republishing.tables import day_of
 
 from board_web.accounts import former_names
 from board_web.accounts.models import User
-from board_web.caching.guest_pages import cached_for_guests
+from board_web.caching.guest_pages import LIST_GROUPS, cached_for_guests
+from board_web.caching.shared import Shared
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
 from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, PopularList
@@ -112,19 +113,21 @@ class HomeLists:
     may_be_stale: bool = False
 
 
-def home_lists(user: User | None, size: int, sort: str, cursor: str | None) -> HomeLists:
-    """Return what `home` shows, but with today's popular posts. Raises Unavailable if no service can list the posts."""
+def home_lists(user: User | None, size: int, sort: str, cursor: str | None, request: HttpRequest | None = None) -> HomeLists:
+    """Return what `home` shows, but with today's popular posts. Raises Unavailable if no service can list the posts.
+
+    With their `request`, members share the services' responses.
+    """
     blocked = ids_blocked_by(user)
     drills_id = _drills_id()
-    popular_future = part(lambda: board.popular_list(None)) if cursor is None else None
-    page = _page_outside(drills_id, size, sort, cursor)
+    shared = Shared[tuple[ArticlePage, PopularList]](request, user, ("home", size, sort, cursor), LIST_GROUPS)
+    page, ranking = shared.get() or _fetch_and_share(shared, drills_id, size, sort, cursor)
     items = _without(blocked, page["items"])
     next_cursor = page["next_cursor"]
     if len(items) > size:  # Posts are left over only in the order by age, in which an id is a cursor.
         items = items[:size]
         next_cursor = items[-1]["id"]
     pinned = _notices(_without(blocked, page.get("pinned", [])))
-    ranking = part_or_none(popular_future) if popular_future is not None else PopularList(items=[])
     popular, may_be_stale = None, page.get("may_be_stale", False)
     if ranking is not None:
         popular = _outside(drills_id, _without(blocked, ranking["items"]))[:HOME_POPULAR]
@@ -137,6 +140,18 @@ def home_lists(user: User | None, size: int, sort: str, cursor: str | None) -> H
     return HomeLists(
         items, next_cursor, page["sort"], pinned, popular, board.boards.for_people(), _lag_seconds(page), may_be_stale
     )
+
+
+def _fetch_and_share(
+    shared: Shared[tuple[ArticlePage, PopularList]], drills_id: str | None, size: int, sort: str, cursor: str | None
+) -> tuple[ArticlePage, PopularList | None]:
+    """Fetch a page of posts and, for the first one, today's popular posts. Lists have nothing hidden, so all may share them."""
+    popular_future = part(lambda: board.popular_list(None)) if cursor is None else None
+    page = _page_outside(drills_id, size, sort, cursor)
+    ranking = part_or_none(popular_future) if popular_future is not None else PopularList(items=[])
+    if ranking is not None:
+        shared.put((page, ranking))
+    return page, ranking
 
 
 def _drills_id() -> str | None:
@@ -345,8 +360,9 @@ def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
 def _add_names_and_boards(items: Sequence[Article | PopularArticle], reader: User | None = None) -> None:
     """Add the authors' names and the boards, of which the other services return only ids."""
     people.add_names(items, reader)
+    boards_by_id = {readable["id"]: readable for readable in board.boards.all()}
     for item in items:
-        item["board"] = board.boards.by_id(item["board_id"])
+        item["board"] = boards_by_id.get(item["board_id"])
 
 
 @dataclass(frozen=True)
