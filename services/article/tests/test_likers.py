@@ -30,7 +30,7 @@ def article_id() -> int:
 
 @pytest.fixture
 def notes(tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Redis]:
-    monkeypatch.setattr(like_versions, "_breaker", CircuitBreaker(1))
+    monkeypatch.setattr(like_versions.changes, "_breaker", CircuitBreaker(1))
     with valkey(tmp_path) as server, server.client() as client, closing_new_clients():
         settings.VALKEY_URL = server.url
         yield client

@@ -104,7 +104,7 @@ def test_like_shows_before_its_event_and_no_member_gets_a_shared_response(post: 
     event, headers = post.like(user_id="7001"), bearer(7001)
     owners.likes = {("100", headers["Authorization"])}
     for version in (1, 0):  # A late note of an earlier version changes nothing.
-        like_versions._note(100, version)
+        like_versions.changes.send("EVAL", like_versions._RAISE, 1, like_versions.key_of(100), version, 15)
     own, other = client_of(7001).get("/v1/articles/100", headers=headers), client_of(7002).get("/v1/articles/100")
     assert [(response.json()["liked"], response[CONTROL], EPOCH in response) for response in (own, other)] == [
         (True, "personal", False),

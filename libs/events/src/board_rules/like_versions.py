@@ -4,25 +4,18 @@ After each change of a post's likes, the article service notes the new `like_ver
 one, read-view asks the article service whether a member likes that post. A note names no member, and expires.
 """
 
-import logging
-from functools import cache, partial
+from functools import partial
 
 from django.db import transaction
-from redis import RedisError
 from servicekit.db.sqlite_lock import after_unlock
-from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
-from servicekit.runtime.circuit_breaker import CircuitBreaker
-from servicekit.runtime.project import valkey_url
+from servicekit.outbox.changes import changes
 
-log = logging.getLogger(__name__)
 # This outlasts the five seconds after which a lagging read-view asks the article service anyway (ADR 0188).
 NOTED_SECONDS = 15
 # The notes of two writers can arrive in either order, so the higher version stays. A full Valkey accepts the script too.
 _RAISE = """#!lua flags=allow-oom
 if tonumber(ARGV[1]) > tonumber(redis.call('GET', KEYS[1]) or 0) then redis.call('SET', KEYS[1], ARGV[1], 'EX', ARGV[2]) end
 """
-_client = cache(valkey_client)
-_breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)  # It opens at the first failure.
 
 
 def key_of(article_id: int | str) -> str:
@@ -31,15 +24,5 @@ def key_of(article_id: int | str) -> str:
 
 def note_after_commit(article_id: int, like_version: int) -> None:
     """Note the version once the open transaction has committed. If Valkey is down, the like shows when its event arrives."""
-    transaction.on_commit(partial(after_unlock, partial(_note, article_id, like_version)))
-
-
-def _note(article_id: int, like_version: int) -> None:
-    url = valkey_url()
-    if url is None or _breaker.is_open():
-        return
-    try:
-        _client(url, TIMEOUT_SECONDS).eval(_RAISE, 1, key_of(article_id), like_version, NOTED_SECONDS)
-    except RedisError as error:
-        _breaker.record_failure()
-        log.warning("the version of a post's likes was not noted: %s", error)
+    note = partial(changes.send, "EVAL", _RAISE, 1, key_of(article_id), like_version, NOTED_SECONDS)
+    transaction.on_commit(partial(after_unlock, note))

@@ -7,6 +7,7 @@ A note also sets a key that expires after NOTED_SECONDS. A cache that does not f
 """
 
 import logging
+import time
 from functools import cache
 
 from redis import RedisError
@@ -20,7 +21,7 @@ log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
 # All services share these keys, so they do not begin with the name of a service.
 KEY_PREFIX = "changed"
-# One round trip does both. A full Valkey refuses the key, and `pcall` keeps that from opening the circuit breaker.
+# One round trip does both. A full Valkey refuses the key, and `pcall` lets the script go on.
 _NOTE = """
 redis.pcall('SET', KEYS[1], '', 'EX', ARGV[1])
 redis.call('PUBLISH', ARGV[2], ARGV[3])
@@ -29,35 +30,45 @@ _client = cache(valkey_client)
 
 
 class Changes:
-    """Sends the notes. After an error, a circuit breaker stops calls to Valkey for QUIET_SECONDS."""
+    """Sends the notes. After a timeout, a circuit breaker stops calls to Valkey for QUIET_SECONDS.
+
+    A quick failure delays nobody, and leaves it closed. So no note is left out once a restarted Valkey is back.
+    """
 
     def __init__(self) -> None:
         self._breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)  # It opens at the first failure.
+        self._is_failing = False
 
     def note(self, subject: str) -> None:
         """Tell the caches that this subject has changed."""
         message = change_feed.encode([change_feed.of_subject(subject), change_feed.of_publisher(service_name())])
-        self._send("EVAL", _NOTE, 1, f"{KEY_PREFIX}:{subject}", NOTED_SECONDS, change_feed.CHANNEL, message)
+        self.send("EVAL", _NOTE, 1, f"{KEY_PREFIX}:{subject}", NOTED_SECONDS, change_feed.CHANNEL, message)
 
     def invalidate(self, *groups: str) -> None:
         """Tell the caches to drop these groups. Call it after the commit of a change that has no event."""
-        self._send("PUBLISH", change_feed.CHANNEL, change_feed.encode(groups))
+        self.send("PUBLISH", change_feed.CHANNEL, change_feed.encode(groups))
 
     def is_quiet(self, subject: str) -> bool:
         """Return True only if Valkey responds and has no recent change of this subject."""
-        return self._send("EXISTS", f"{KEY_PREFIX}:{subject}") == 0
+        return self.send("EXISTS", f"{KEY_PREFIX}:{subject}") == 0
 
-    def _send(self, *command: str | int) -> object:
+    def send(self, *command: str | int) -> object:
         """Run a command and return its result, or None if Valkey is not available."""
         url = valkey_url()
         if url is None or self._breaker.is_open():
             return None
+        began = time.monotonic()
         try:
-            return _client(url, TIMEOUT_SECONDS).execute_command(*command)  # type: ignore[no-untyped-call]
+            result = _client(url, TIMEOUT_SECONDS).execute_command(*command)  # type: ignore[no-untyped-call]
         except RedisError as error:
-            self._breaker.record_failure()
-            log.warning("the notes about changes are not available: %s", error)
+            if time.monotonic() - began >= TIMEOUT_SECONDS:
+                self._breaker.record_failure()
+            if not self._is_failing:
+                log.warning("the notes about changes are not available: %s", error)
+            self._is_failing = True
             return None
+        self._is_failing = False
+        return result
 
 
 changes = Changes()

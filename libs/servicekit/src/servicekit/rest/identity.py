@@ -14,7 +14,7 @@ import jwt
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 from drf_spectacular.extensions import OpenApiAuthenticationExtension
-from rest_framework.authentication import BaseAuthentication, get_authorization_header
+from rest_framework.authentication import BaseAuthentication
 from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
 from rest_framework.serializers import Serializer
@@ -155,7 +155,8 @@ class TokenAuthentication(BaseAuthentication):
     """`Authorization: Bearer TOKEN`. A request without the header is anonymous; one with a bad or revoked token is refused."""
 
     def authenticate(self, request: Request) -> tuple[Caller, None] | None:
-        caller = caller_of_header(get_authorization_header(request))
+        header = request.META.get("HTTP_AUTHORIZATION", "")  # DRF's `get_authorization_header` would copy all headers.
+        caller = caller_of_header(header.encode("latin-1") if isinstance(header, str) else header)
         return None if caller is None else (caller, None)
 
     def authenticate_header(self, request: Request) -> str:

@@ -1,0 +1,33 @@
+"""Tests of the notes with which a writer invalidates caches."""
+
+from unittest.mock import Mock
+
+import pytest
+from peers.valkey import valkey
+from redis import RedisError
+from servicekit.outbox import changes
+from servicekit.runtime import change_feed
+from servicekit.runtime.project import service_name
+
+
+def test_a_full_valkey_still_passes_a_note_on(tmp_path, settings, monkeypatch):
+    with valkey(tmp_path) as server, server.client() as client, client.pubsub() as subscription:
+        monkeypatch.setattr(changes, "_client", lambda *_: client)
+        subscription.subscribe(change_feed.CHANNEL)
+        subscription.get_message(timeout=30)
+        client.config_set("maxmemory", 1)
+        changes.Changes().note("7")
+        groups = subscription.get_message(timeout=30)["data"].split()
+    assert set(groups) == {change_feed.of_subject(7), change_feed.of_publisher(service_name())}
+
+
+@pytest.mark.parametrize(("timeout_seconds", "calls"), [(0, 1), (3600, 3)], ids=["timeout", "quick failure"])
+def test_only_a_timeout_makes_later_notes_skip_valkey(monkeypatch, caplog, timeout_seconds, calls):
+    command = Mock(side_effect=RedisError("down"))
+    monkeypatch.setattr(changes, "_client", lambda *_: Mock(execute_command=command))
+    monkeypatch.setattr(changes, "QUIET_SECONDS", 3600)
+    monkeypatch.setattr(changes, "TIMEOUT_SECONDS", timeout_seconds)
+    notes = changes.Changes()
+    for _ in range(3):
+        notes.note("7")
+    assert (command.call_count, len(caplog.records)) == (calls, 1)
