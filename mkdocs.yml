@@ -113,6 +113,7 @@ nav:
       - Security policy: SECURITY.md
       - Kubernetes: docs/kubernetes.md
       - Several replicas: docs/replicas.md
+      - The response cache: docs/caching.md
       - Uploads in S3: docs/uploads.md
       - Metrics and traces: docs/observability.md
       - Scaling: docs/scaling.md
