@@ -5,7 +5,7 @@ import re
 import time
 from dataclasses import dataclass, field
 from html import unescape
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPConnection, HTTPException, HTTPMessage
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
@@ -26,6 +26,7 @@ class Response:
     text: str
     # Whether the request was sent again after a 503, so that it may have taken effect before.
     is_repeat: bool
+    headers: HTTPMessage
 
     def json(self) -> Any:
         return json.loads(self.text)
@@ -82,7 +83,7 @@ class Browser:
     def request(self, service: str, method: str, path: str, body: bytes | None = None, **more: str) -> Response:
         """Fail for any 5xx. A 503 is tried again for a while, because a loaded machine misses the services' timeouts."""
         headers = {"Accept-Language": "en", **{name.replace("_", "-"): value for name, value in more.items()}}
-        if path.startswith("/v1/"):
+        if path.startswith(("/v1/", "/read-view/v1/")):
             headers |= {"Authorization": f"Bearer {self.token}"} if self.token else {}
         elif self.cookies:
             headers["Cookie"] = "; ".join(f"{name}={value}" for name, value in self.cookies.items())
@@ -100,13 +101,14 @@ class Browser:
             if "Max-Age=0" in cookie:
                 del self.cookies[name]
         text = content.decode(errors="replace")
-        response = Response(raw.status, raw.headers.get("Location", ""), f"{raw.getheaders()}\n{text}", text, is_repeat)
+        whole = f"{raw.getheaders()}\n{text}"
+        response = Response(raw.status, raw.headers.get("Location", ""), whole, text, is_repeat, raw.headers)
         assert raw.status < 500, f"{method} {service} {path}: {response}"
         return response
 
-    def read(self, service: str, path: str) -> Response:
+    def read(self, service: str, path: str, **headers: str) -> Response:
         """Read as a browser does ahead of time, which marks no notification as seen or read."""
-        return self.request(service, "GET", path, Sec_Purpose="prefetch")
+        return self.request(service, "GET", path, Sec_Purpose="prefetch", **headers)
 
     def call(self, service: str, method: str, path: str, body: dict[str, Any] | None = None, **headers: str) -> Response:
         content = None if body is None else json.dumps(body).encode()

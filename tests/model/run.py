@@ -9,8 +9,8 @@ import shutil
 import subprocess
 import time
 from collections import Counter, defaultdict
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Iterator, Set
+from contextlib import contextmanager, nullcontext, suppress
 from itertools import count
 from pathlib import Path
 from random import Random
@@ -21,6 +21,7 @@ from board_routes import list_routes
 from mail_server import MailServer, text_of
 from model import facts, routes
 from model.browser import Browser, Connections, Response
+from model.cache import CacheChecks
 from model.checks import GRACE_SECONDS, RETRY_SECONDS, Checks, Difference
 from model.club import Club, Comment, Person, Post, Report
 from model.notifications import Notifications
@@ -45,11 +46,14 @@ Form, Call = tuple[str, dict[str, str]], tuple[str, str, str, dict[str, Any] | N
 
 
 class Run:
-    def __init__(self, board: EmbeddedBoard, mail: MailServer, directory: Path, seed: int, *, races: bool) -> None:
-        """Without `races`, each step waits for its events."""
+    def __init__(
+        self, board: EmbeddedBoard, mail: MailServer, directory: Path, seed: int, *, races: bool, cache_once_in: Set[str] | None
+    ) -> None:
+        """Without `races`, each step waits for its events. `cache_once_in` limits the checks of the cache (`CacheChecks`)."""
         self.board, self._mail, self._backup_file = board, mail, directory / "backup.zip"
         self.connections, self.progress = Connections(board.urls), Progress(board)
         self.checks = Checks(Notifications(Club()), self.browser_of)
+        self.cache = CacheChecks(board, self.connections, self.browser_of, seed, cache_once_in)
         self.served_routes = {routes.pattern_of(*route) for route in list_routes(board.layout) if route[1] not in routes.NOT_READ}
         self.steps: list[str] = []
         self.counts = Counter[str]()
@@ -95,12 +99,15 @@ class Run:
 
     def get_token(self, person: Person) -> None:
         browser = self._browsers[person.key]
+        self.cache.former_token = browser.token or self.cache.former_token
         browser.token, browser.token_made_at = "", time.monotonic()
         made = browser.call("web", "POST", "tokens", self.credentials(person))
         assert made.status == 201, made
         browser.token, person.id = made.json()["token"], made.json()["id"]
 
     def log_in(self, person: Person) -> None:
+        if person.key in self._browsers:
+            self.cache.former_token = self._browsers[person.key].token
         browser = self._browsers[person.key] = Browser(self.connections)
         response = browser.submit("/login", **self.credentials(person))
         assert response.status == 303, response
@@ -140,18 +147,19 @@ class Run:
         if form is not None and (call is None or not has_token or pick is None or pick.random() < 0.5):
             call = None
         key, browser = f"00000000-0000-4000-8000-{self.number():012}", self.browser_of(person)
-        while True:
-            began = time.monotonic()
-            if call is not None:
-                response = browser.call(*call, Idempotency_Key=key)
-            else:
-                assert form is not None
-                response = browser.submit(form[0], **form[1], key=key)
-            # A service may not have heard yet of a right that was just given.
-            if not (is_allowed and response.is_refusal and began < self._rights_changed_at + GRACE_SECONDS):
-                break
-            time.sleep(RETRY_SECONDS)
-        self.log(f"{person.name}: {call or form} -> {response.status} {response.location}")
+        with self.cache.around_write(self.club, person, str(call or form)) if is_allowed else nullcontext():
+            while True:
+                began = time.monotonic()
+                if call is not None:
+                    response = browser.call(*call, Idempotency_Key=key)
+                else:
+                    assert form is not None
+                    response = browser.submit(form[0], **form[1], key=key)
+                # A service may not have heard yet of a right that was just given.
+                if not (is_allowed and response.is_refusal and began < self._rights_changed_at + GRACE_SECONDS):
+                    break
+                time.sleep(RETRY_SECONDS)
+            self.log(f"{person.name}: {call or form} -> {response.status} {response.location}")
         is_done = not response.is_refusal or (is_allowed and response.is_repeat and response.status in (404, 410))
         assert is_done == is_allowed, f"the model {'allows' if is_allowed else 'forbids'} this, but the response is {response}"
         if is_allowed:
@@ -178,6 +186,7 @@ class Run:
             print(self.progress_line(), flush=True)
         if not self._races:
             self.wait_for_events()
+        self.cache.after_step()
         if len(self.steps) >= self._next_check:
             self._next_check, draw = len(self.steps) + self._sample.randint(1, STEPS_PER_CHECK_MAX), self._sample.random()
             with self.timed("checks"):
@@ -201,7 +210,8 @@ class Run:
 
     def summary(self) -> str:
         kinds = [f"{name} {count} ({self._seconds[name]:.0f} s)" for name, count in self.counts.most_common()]
-        return f"{self.progress_line()}, {self._seconds['checks']:.0f} s of them in checks\n{', '.join(kinds)}"
+        lines = [f"{self.progress_line()}, {self._seconds['checks']:.0f} s of them in checks", ", ".join(kinds)]
+        return "\n".join([*lines, self.cache.summary()])
 
     def observe(self) -> None:
         """Call it after each change of the model."""
@@ -213,6 +223,7 @@ class Run:
         self.progress.wait_for_events()
         self.notifications.events_have_arrived()
         self.checks.events_have_arrived()
+        self.cache.events_have_arrived()
         self.is_changing = False
 
     def wait_for_mail(self) -> None:

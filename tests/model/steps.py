@@ -86,6 +86,7 @@ class Steps:
     def take(self, name: str, pick: Random) -> None:
         run = self.run
         run.steps.append(f"{len(run.steps) + 1:5} {name}")
+        run.cache.before_step(name)
         try:
             with run.timed(name):
                 STEPS[name][0](self, pick)
@@ -1048,6 +1049,24 @@ class Steps:
         if not self.run.has_backup:
             raise NothingToDo
         self.run.restore()
+
+    def require_cache_hits(self, pick: Random) -> None:
+        """Fail unless a hit was compared on each cached route. If the steps have had none, let guests read a post for that."""
+        run = self.run
+        if not run.cache.routes_without_hit:
+            return
+        run.steps.append(f"{len(run.steps) + 1:5} require_cache_hits")
+        run.cache.before_step("require_cache_hits")
+        if not self.club.living_posts:
+            self._write_post(self.club.boards[0], pick, by=self._staff(pick))
+        post = min(self.club.living_posts, key=lambda post: post.is_hidden)
+        if post.is_hidden:
+            post.is_hidden = not self._decide(post, "restore", pick, by_api=True)
+        if self.club.site != EVERYBODY:
+            self._change_site(EVERYBODY, pick)
+        if post.board.readers != EVERYBODY:
+            self._change_board(post.board, EVERYBODY, pick, by=self._staff(pick))
+        run.cache.require_hits(routes.Visit(self.club, self._staff(pick), post))
 
     def found_club(self, pick: Random) -> None:
         """Begin with one member of staff, a few members, two polls, and for each audience a board with a picture."""

@@ -9,7 +9,7 @@ import os
 import shutil
 import sys
 import sysconfig
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 from contextlib import contextmanager
 from pathlib import Path
 from random import Random
@@ -20,6 +20,7 @@ from model import routes
 from model.machine import take_random_steps
 from model.run import Run
 from model.steps import STEPS, Steps
+from repeats import soak_after
 from running_board import embedded_board
 
 SHORT_STEPS = 100
@@ -36,26 +37,51 @@ SHORT_RUN_KINDS = STEPS.keys() - {
     "claim_import",
     "give_import",
 }
+# A short run checks the cache around one write of each of these kinds, and a long run around every write.
+SHORT_RUN_CACHE_KINDS = {"write_comment", "edit", "like", "vote", "hide", "move", "delete_post", "change_board", "suspend"}
 PRINTED_STEPS = 60
 # A deliberate leak: services consider every post readable without asking, and so trust their own, possibly outdated, record of
 # which forum a post is in.
 PLANTED_BUG = "from board_rules.reading.policy import Scope; Scope.readable = lambda self, article_ids: set(article_ids)"
+# Deliberate faults of the cache, each with a kind of step that shows it.
+PLANTED_CACHE_BUGS = {
+    "owners note no change": ("from servicekit.outbox.changes import Changes; Changes.note = lambda *_: None", "edit"),
+    "projections name no group": (
+        "from servicekit.consuming._transaction import BufferedTransaction; BufferedTransaction.invalidate = lambda *_: None",
+        "edit",
+    ),
+    "a new policy drops nothing": (
+        "from servicekit.outbox.changes import Changes; usual = Changes.invalidate; "
+        "Changes.invalidate = lambda self, *groups, usual=usual: '*' in groups or usual(self, *groups)",
+        "change_board",
+    ),
+    "no response is personal": (
+        "from servicekit.rest import caching; usual = caching.cacheable; "
+        "caching.cacheable = lambda *given, usual=usual, **named: usual(*given, **named | {'is_personal': False})",
+        "like",
+    ),
+}
+# Only a bound: a planted fault of the cache is mostly found within ten steps.
+PLANTED_CACHE_STEPS_MAX = 300
 
 
 @contextmanager
-def club(directory: Path, seed: int, *, races: bool, environment: dict[str, str] | None = None) -> Iterator[Steps]:
+def club(
+    directory: Path, seed: int, *, races: bool, cache_once_in: Set[str] | None = None, environment: dict[str, str] | None = None
+) -> Iterator[Steps]:
     """Start a board with its first users, yield the steps, and check everything at the end. A failure notes the seed."""
     mail = MailServer()
     # The test learns from the committed offsets that a step's events have arrived.
     settings = mail.environment | {"BOARD_SIGN_UP": "invitation", "BOARD_COMMIT_INTERVAL_MS": "1"} | (environment or {})
     with mail.up(), embedded_board(directory / "data", brokers=1, environment=settings) as board:
-        run = Run(board, mail, directory, seed, races=races)
+        run = Run(board, mail, directory, seed, races=races, cache_once_in=cache_once_in)
         try:
             steps = Steps(run)
             steps.found_club(Random(f"founding {seed}"))
             yield steps
             with run.timed("checks"):
                 run.sweep()
+            steps.require_cache_hits(Random(f"ending {seed}"))
         except Exception as error:
             error.add_note(
                 f"BOARD_SEED={seed} failed in step {len(run.steps)}. All steps are in {directory / 'steps.txt'}; the last:"
@@ -84,7 +110,7 @@ def environment_with(bug: str, directory: Path) -> Path:
 
 @pytest.mark.timeout(900)
 def test_every_route_agrees_with_the_model_in_a_short_run(tmp_path: Path) -> None:
-    with club(tmp_path, seed=0, races=False) as steps:
+    with club(tmp_path, seed=0, races=False, cache_once_in=SHORT_RUN_CACHE_KINDS) as steps:
         obsolete = {route.partition("?")[0] for route in routes.CHECKED} - steps.run.served_routes
         assert not obsolete, "remove these routes from tests/model/routes.py"
         take_random_steps(steps, SHORT_RUN_KINDS, SHORT_STEPS, seed=0)
@@ -104,7 +130,20 @@ def test_a_planted_leak_is_found_and_reported_with_the_seed(tmp_path: Path) -> N
     environment = {"BOARD_VENV": str(environment_with(PLANTED_BUG, tmp_path / "venv"))}
     # Every text of a run has a marker that begins with "zq".
     leak = pytest.raises(AssertionError, match=r"shows \['zq|the model forbids this")
-    with leak as failure, club(tmp_path, seed=0, races=False, environment=environment) as steps:
+    with leak as failure, club(tmp_path, seed=0, races=False, cache_once_in=set(), environment=environment) as steps:
         take_random_steps(steps, SHORT_RUN_KINDS, SHORT_STEPS, seed=0)
     assert "BOARD_SEED=0 failed in step" in failure.value.__notes__[0]
     print(failure.value)
+
+
+@pytest.mark.full
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("name", soak_after(1, PLANTED_CACHE_BUGS))
+def test_a_planted_fault_of_the_cache_is_found(tmp_path: Path, name: str) -> None:
+    (bug, kind), pick = PLANTED_CACHE_BUGS[name], Random(0)
+    environment = {"BOARD_VENV": str(environment_with(bug, tmp_path / "venv"))}
+    difference = pytest.raises(AssertionError, match="the cache differs")
+    with difference as failure, club(tmp_path, seed=0, races=False, environment=environment) as steps:
+        for _ in range(PLANTED_CACHE_STEPS_MAX):
+            steps.take(kind, pick)
+    print(failure.value, failure.value.__notes__[0])
