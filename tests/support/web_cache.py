@@ -25,11 +25,12 @@ Environ = dict[str, Any]
 
 @pytest.fixture
 def web_cache(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    from board_web.caching import follower, guest_pages, store
+    from board_web.caching import follower, guest_pages, shared, store
 
     settings.VALKEY_URL, settings.RESPONSE_CACHE = server.url, True
     for module, name in ((store, "TTL_SECONDS"), (follower, "TIMEOUT_SECONDS"), (changes, "TIMEOUT_SECONDS")):
         monkeypatch.setattr(module, name, FOREVER_SECONDS)
+    monkeypatch.setattr(shared, "RENEW_SECONDS", FOREVER_SECONDS)
     monkeypatch.setattr(store, "SETTLE_SECONDS", 0)
     monkeypatch.setattr(changes.changes, "_breaker", changes.Changes()._breaker)  # An earlier test may have opened it.
     monkeypatch.setattr(follower.follower, "_watchers", [])

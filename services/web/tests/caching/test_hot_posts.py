@@ -11,6 +11,7 @@ from unittest.mock import Mock
 import pytest
 from board_services import BoardServices
 from board_web.accounts.models import User
+from board_web.caching import shared
 from board_web.caching.follower import follower
 from board_web.clients import comment_cache
 from board_web.clients.http import Response
@@ -94,6 +95,23 @@ def test_nothing_is_cached_while_valkey_fails(join: Join, guest: Visitor, servic
             client.execute_command("ACL SETUSER default +eval")
         assert len(services.asked) == 2
         follower.catch_up_in_thread()  # The cache starts anew when it finds Valkey working again.
+
+
+def test_one_request_renews_an_old_entry_while_the_others_still_use_it(
+    join: Join, rf: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    minji = User.objects.get(id=join("minji").id)
+
+    def access() -> shared.Shared[str]:
+        return shared.Shared(rf.get("/"), minji, "key", groups=[])
+
+    access().put("old")
+    assert access().get() == "old"
+    monkeypatch.setattr(shared, "RENEW_SECONDS", 0)
+    renewing = access()
+    assert (renewing.get(), access().get(), access().get()) == (None, "old", "old")
+    renewing.put("new")
+    assert (access().get(), access().get()) == (None, "new")
 
 
 def test_members_share_no_page_that_lacks_a_part_and_may_bypass_the_cache(join: Join, services: BoardServices) -> None:

@@ -6,6 +6,7 @@ Guests do not use it. Their whole responses are cached, and one that was made fr
 import json
 import time
 from collections.abc import Collection, Hashable
+from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from django.http import HttpRequest
@@ -13,10 +14,19 @@ from django.http import HttpRequest
 from board_web.accounts.models import User
 from board_web.caching.follower import follower
 from board_web.caching.keys import NO_CACHE_HEADERS
-from board_web.caching.store import Entry, store
+from board_web.caching.store import TTL_SECONDS, Entry, store
 from board_web.clients import reader
 
 Value = TypeVar("Value")
+# From this age on, one request renews an entry while the others still use it. Otherwise all concurrent requests would ask the
+# services when it expires (a cache stampede).
+RENEW_SECONDS = TTL_SECONDS / 2
+
+
+@dataclass(slots=True)
+class _Stored:
+    encoded: str
+    is_being_renewed: bool = False
 
 
 class Shared(Generic[Value]):
@@ -40,11 +50,18 @@ class Shared(Generic[Value]):
             return None
         follower.catch_up_in_thread()
         entry = store.get(self._key)
-        return None if entry is None else json.loads(entry.value)
+        if entry is None:
+            return None
+        stored: _Stored = entry.value
+        if not stored.is_being_renewed and time.monotonic() - entry.requested_at >= RENEW_SECONDS:
+            stored.is_being_renewed = True
+            return None
+        value: Value = json.loads(stored.encoded)
+        return value
 
     def put(self, value: Value) -> None:
         """Share a value. It must have nothing that only this reader may see."""
         if self._is_used and self._user is not None:
             encoded = json.dumps(value)
             size = len(encoded) + len(repr(self._key))
-            store.put(self._key, Entry(encoded, size, self._groups, self._requested_at, client=self._user.id))
+            store.put(self._key, Entry(_Stored(encoded), size, self._groups, self._requested_at, client=self._user.id))
