@@ -51,8 +51,8 @@ def _account_of(caller: Caller) -> User | None:
     """Return the account of a token. The query is raw SQL, because building it in the ORM would take a third of a cached read."""
     # Revoking tokens raises the account's `token_generation`. The query also catches a revocation that the Valkey cache lacks.
     sql = "SELECT * FROM account WHERE id = %s AND token_generation <= %s"
-    user = next(iter(User.objects.raw(sql, [caller.id, caller.generation])), None)
-    is_imported_author = user is not None and user.folded_name.startswith("#")  # `UserManager` omits these rows too.
+    user = next(iter(User._base_manager.raw(sql, [caller.id, caller.generation])), None)
+    is_imported_author = user is not None and user.folded_name.startswith("#")  # `User.objects` omits these rows too.
     return None if is_imported_author else user
 
 
