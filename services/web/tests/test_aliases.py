@@ -30,10 +30,10 @@ def test_only_a_new_version_of_a_post_or_a_lost_subscription_counts_as_an_edit()
     assert [*edits, counter.edits] == [1, 1, 2, 3, 3, 4]
 
 
-def test_retired_caches_never_have_an_entry(rf: Any) -> None:
+def test_retired_caches_still_work_as_caches(rf: Any) -> None:
     pages, post = kept_lists.KeptLists(), crowds.Visit(1, None)
     pages.keep(key := kept_lists.look_of(rf.get("/b/free")), 1, b"page")
     post.share({}, {}, None)
-    assert (pages.find(key, 1), post.article(None), post.comments()) == (None, None, None)
+    assert (pages.find(key, 1), pages.find(key, 2), post.article(None), post.comments()) == (b"page", None, None, None)
     assert post.page_for_guest(key, lambda: "rendered") == "rendered"
     assert key != kept_lists.look_of(rf.get("/b/free?page=2"))

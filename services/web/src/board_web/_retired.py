@@ -1,5 +1,6 @@
 """Released names that this package itself does not use. `_aliases` keeps them at their former paths."""
 
+import time
 from collections.abc import Callable, Hashable
 from typing import Any
 
@@ -37,13 +38,20 @@ def cache_key(request: HttpRequest) -> tuple[Any, ...]:
 
 
 class PageCache:
-    """A cache of pages that never has an entry. `caching.guest_pages.cached_for_guests` caches a view's page."""
+    """Pages for TTL_SECONDS, under the version `news`. `caching.guest_pages.cached_for_guests` caches a view's page."""
+
+    def __init__(self) -> None:
+        self._version: int | None = None
+        self._lists: dict[Any, tuple[float, bytes]] = {}  # Maps a cache key to its expiry time and the page.
 
     def find(self, key: Any, news: int) -> bytes | None:
-        return None
+        expires_at, page = self._lists.get(key, (0.0, None))
+        return page if news == self._version and time.monotonic() < expires_at else None
 
     def put(self, key: Any, news: int, page: bytes) -> None:
-        pass
+        if news != self._version or len(self._lists) >= LISTS_MAX:
+            self._version, self._lists = news, {}
+        self._lists[key] = time.monotonic() + TTL_SECONDS, page
 
 
 class PageView:

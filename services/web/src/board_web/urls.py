@@ -5,7 +5,9 @@ from servicekit.rest.fields import IdConverter
 
 register_converter(IdConverter, "id")
 
+# Django tries the routes in order, so those that are read most come early.
 urlpatterns = [
+    path("", include("board_web.app_api.urls")),
     path("", include("board_web.accounts.urls")),
     path("", include("board_web.live.urls")),
     path("", include("board_web.site.urls")),
@@ -17,7 +19,6 @@ urlpatterns = [
     path("", include("board_web.pictures.urls")),
     path("", include("board_web.members.urls")),
     path("", include("board_web.saved.urls")),
-    path("", include("board_web.app_api.urls")),
     path("", include("board_web.discovery.urls")),
     path("", include("board_web.api_docs.urls")),
     path("", include("board_web.learn.urls")),
