@@ -22,6 +22,7 @@ from model.checks import TEXT_KINDS
 from model.club import MARKER, Club, Person, Post, kind_of
 from model.routes import Visit
 from running_board import EmbeddedBoard
+from servicekit.outbox.waking import QUIET_SECONDS
 from waiting import wait_until
 
 # Only the entries of this route outlive a step.
@@ -107,7 +108,8 @@ class CacheChecks:
         self._reads_of_step: list[Read] = []
         self._old_reads: deque[Read] = deque(maxlen=OLD_READS_KEPT)
         self._has_background_writes = self._may_lag = False
-        self._lost_notes, self._seconds = 0, 0.0
+        self._lost_notes, self._notes_resume_at = 0, 0.0
+        self._seconds = 0.0
         # The token that was last replaced by a new one. Mostly it has been revoked.
         self.former_token = ""
         self.hits = Counter[str]()  # The compared ones, by route.
@@ -249,10 +251,12 @@ class CacheChecks:
         """Return whether a service may show a change that the feed does not have yet."""
         logs = self._board.layout.log_directory.glob("*.log")
         known_losses, self._lost_notes = self._lost_notes, sum(log.read_text(errors="replace").count(LOST_NOTE) for log in logs)
+        if self._lost_notes != known_losses:  # The writer's circuit breaker then drops the next notes too.
+            self._notes_resume_at = time.monotonic() + QUIET_SECONDS
         # A projection that lags has its results confirmed by their owners.
         listed = Browser(self._connections).read("read-view", "/v1/articles")
-        self._may_lag |= self._lost_notes != known_losses or int(listed.headers.get("X-Projection-Lag-Ms", 0)) > BEHIND_MS
-        return self._has_background_writes or self._may_lag
+        self._may_lag |= int(listed.headers.get("X-Projection-Lag-Ms", 0)) > BEHIND_MS
+        return self._has_background_writes or self._may_lag or time.monotonic() < self._notes_resume_at
 
 
 def _difference(read: Read, cached: Response, bypassed: Response, part_of: Callable[[Response], object]) -> str:
