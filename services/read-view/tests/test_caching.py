@@ -17,6 +17,7 @@ from service_suite import client_of
 from servicekit.consuming import reads
 from servicekit.outbox._watermarks import Watermarks
 from servicekit.rest.caching import CONTROL, EPOCH, GROUPS
+from servicekit.runtime import change_feed
 
 __all__ = ["reading"]
 POST = "/v1/articles/100"
@@ -62,6 +63,16 @@ def test_lists_of_a_lagging_or_full_projection_are_not_cached(client: Redis, mon
 
 def test_list_for_which_the_owner_was_asked_is_not_cached() -> None:
     assert directives("/v1/articles?ids=100,101") == (None, False)
+
+
+def test_asking_for_a_version_that_does_not_exist_invalidates_nothing(client: Redis) -> None:
+    Client().get("/v1/articles/100?at_least=999")  # The owners' first response may add parts to the document.
+    with client.pubsub() as subscription:
+        subscription.subscribe(change_feed.CHANNEL)
+        subscription.get_message(timeout=30)
+        assert Client().get("/v1/articles/100?at_least=999")["X-Source"] == "origin"
+        client.publish(change_feed.CHANNEL, "end")
+        assert subscription.get_message(timeout=30)["data"] == "end"
 
 
 def test_post_changes_with_its_document_its_writer_and_its_subject() -> None:

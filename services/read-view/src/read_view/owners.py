@@ -154,8 +154,10 @@ class OwningServices:
     def _merge(self, article: dict[str, Any], counts: dict[str, Any] | None) -> Document | None:
         """Write a response into the projection by the same rule as an event, so a slow response overwrites nothing newer."""
 
-        def decide(document: Document | None) -> Change:
-            return replace_document(projection.change, document, projection.take_responses(document, article, counts))
+        def decide(document: Document | None) -> Change | None:
+            merged = projection.take_responses(document, article, counts)
+            # A needless write would invalidate the cached lists, and any reader can ask for a version that does not exist.
+            return None if merged == document else replace_document(projection.change, document, merged)
 
         return self._store.merge(projection.ARTICLE, article["id"], decide)
 

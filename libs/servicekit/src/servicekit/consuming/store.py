@@ -384,12 +384,11 @@ class ProjectionStore:
         if skips_event or (is_evicted and change is not None):
             # A document that a merge brings back is stale too, because it may predate an event that was skipped.
             transaction.zadd(f"{prefix}:stale:{kind}", aggregate_id, time.time_ns() // 1000)
+        if self._generation in (None, self._assumed_live):  # Nobody reads a generation that is being rebuilt.
+            transaction.invalidate(*self._changed_groups(effect, document or {}, change))
         if change is not None:
             self._write(transaction, keys, aggregate_id, document or {}, change)
             document = change.document
-        is_live = self._generation in (None, self._assumed_live)  # Nobody reads a generation that is being rebuilt.
-        if is_live and (change is not None or step is not None):  # Even an event that changes nothing has a new address.
-            transaction.invalidate(change_feed.of_projection(self._name), change_feed.of_document(self._name, kind, aggregate_id))
         if step is not None and not step.is_repeated and effect.event_ms is not None:
             transaction.set(f"{prefix}:last-event-ms", str(effect.event_ms))
         if step is not None and document is not None:
@@ -400,6 +399,18 @@ class ProjectionStore:
             if change is not None or not step.is_restated:  # A republished state that changes nothing is no news.
                 self._publish(transaction, step, aggregate_id, document)
         return document
+
+    def _changed_groups(self, effect: _Effect, before: Document, change: Change | None) -> list[str]:
+        """Return the cache groups that an effect ends. Even an event that changes no document gives it a new address."""
+        document_group = change_feed.of_document(self._name, *effect.aggregate)
+        if effect.step is None:
+            if change is None:
+                return []
+            # Any reader can cause a merge that restores a large part or loads entries, which must not end all cached lists.
+            changed_parts = {part for part in {*before, *change.document} if before.get(part) != change.document.get(part)}
+            if changed_parts and changed_parts <= {*self._apart, _entries.PART}:
+                return [document_group]
+        return [document_group, change_feed.of_projection(self._name)]
 
     def _publish(self, transaction: BufferedTransaction, step: Step, aggregate_id: str, document: Document) -> None:
         update = self._tell(document) if self._tell is not None else None
