@@ -3,6 +3,7 @@
 from datetime import timedelta
 from importlib import import_module
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from article import polls, services, writers
@@ -247,7 +248,9 @@ def test_two_overlapping_removals_keep_a_vote_only_once() -> None:
     path = path_of_new()
     vote(path, VOTER, 0)
     edit(path, closes_at=now())
-    assert polls.vote_anonymize(Article.objects.get(), VOTER)
+    with patch.object(polls.changes, "note") as note:
+        assert polls.vote_anonymize(Article.objects.get(), VOTER)
+    note.assert_called_once_with(str(Article.objects.get().id))
     assert not polls.vote_anonymize(Article.objects.get(), VOTER)
     assert counts(path) == [1, 0]
 

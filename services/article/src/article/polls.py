@@ -2,11 +2,14 @@
 
 import uuid
 from collections import Counter
+from functools import partial
 from typing import Any
 
 from board_events.fields import Poll
+from django.db import transaction
 from servicekit.correlation import correlated
 from servicekit.envelope import format_time
+from servicekit.outbox.changes import changes
 from servicekit.outbox.publishing import now, publish
 from servicekit.rest.problems import FieldConflict
 
@@ -86,6 +89,7 @@ def vote_anonymize(article: Article, user_id: int) -> bool:
     anonymized.counts = dict(sorted(counts.items()))  # The order of the keys must not tell what the first to leave had chosen.
     anonymized.save()
     vote.delete()
+    transaction.on_commit(partial(changes.note, str(article.id)))  # A cached thread may name the voter.
     return True
 
 
