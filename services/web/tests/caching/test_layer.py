@@ -20,8 +20,9 @@ from board_web.caching.store import store
 from board_web.live import feed as feed_module
 from board_web.live.event_history import history
 from board_web.live.feed import Feed
-from django.http import HttpResponse
-from peers.valkey import valkey
+from django.http import HttpResponse, HttpResponseNotModified
+from peers.valkey import sentinel, valkey
+from redis import Redis
 from servicekit.consuming.store import Change, ProjectionStore
 from servicekit.outbox.changes import Changes
 from servicekit.rest import identity, revocations
@@ -56,6 +57,8 @@ class Service:
     async def _answer(self, scope, receive, send):
         self.requests += 1
         response = HttpResponse(str(self.requests), status=self.status, headers=self.headers)
+        if dict(scope["headers"]).get(b"if-none-match") == b'"tag"':
+            response = HttpResponseNotModified(headers=self.headers)
         if self.options:
             cacheable(response, *self.groups, **self.options)
         await self.may_answer.wait()
@@ -187,6 +190,22 @@ def test_a_projection_invalidates_its_documents_and_a_rebuild_makes_clients_relo
     play(scenario)
 
 
+def test_a_merge_that_only_restores_a_large_part_leaves_the_lists_cached(play, server):
+    async def scenario(service):
+        with server.client() as client:
+            projection = ProjectionStore(client, "lists", apart=["text"])
+            service.groups = [change_feed.of_projection("lists")]
+            projection.merge("article", "7", lambda _: Change({"title": "first"}))
+            await follower.catch_up()
+            await service.warm()
+            projection.merge("article", "7", lambda document: Change(document | {"text": {"content": "restored"}}))
+            assert (await service.get()).is_hit
+            projection.merge("article", "7", lambda document: Change(document, {"repaired index": 1}))
+            assert not (await service.get()).is_hit
+
+    play(scenario)
+
+
 def test_audiences_share_nothing_and_a_personal_response_stays_with_its_member(play):
     async def scenario(service):
         callers = [(), (token(1),), (token(2),), (token(3, is_staff=True),), (token(1, is_staff=True),)]
@@ -277,6 +296,16 @@ def test_a_hit_evaluates_if_none_match(play):
         known = await service.get(("if-none-match", '"other", W/"tag"'))
         assert (known.is_hit, known.status, known.body, "content-length" in known.headers) == (True, 304, b"", False)
         assert (await service.get(("if-none-match", '"other"'))).status == 200
+
+    play(scenario)
+
+
+def test_clients_that_poll_with_an_etag_fill_the_cache(play):
+    async def scenario(service):
+        answers = [await service.get(("if-none-match", '"tag"')) for _ in range(3)]
+        assert [(answer.status, answer.body) for answer in answers] == 3 * [(304, b"")]
+        assert [answer.is_hit for answer in answers] == [False, False, True]
+        assert (await service.get()).body == b"2"
 
     play(scenario)
 
@@ -398,6 +427,45 @@ def test_requests_bypass_the_cache_while_valkey_hangs_or_is_down(play, settings,
     with valkey(tmp_path) as own_server:
         settings.VALKEY_URL = own_server.url
         play(scenario)
+
+
+@pytest.mark.full
+def test_entries_end_when_the_sentinels_replace_a_primary_that_still_answers(play, settings, tmp_path):
+    async def scenario(service):
+        await service.warm()
+        # The Sentinel is told to watch another server, and leaves the former primary running and writable.
+        with Redis("127.0.0.1", port) as client:
+            client.execute_command("SENTINEL", "REMOVE", "board")
+            client.execute_command("SENTINEL", "MONITOR", "board", "127.0.0.1", replica.port, 1)
+        await until(lambda: len(store) == 0)
+
+    directories = [tmp_path / name for name in ("primary", "replica", "sentinel")]
+    for directory in directories:
+        directory.mkdir()
+    with valkey(directories[0]) as primary, valkey(directories[1]) as replica, replica.client() as replica_client:
+        replica_client.replicaof("127.0.0.1", primary.port)
+        with sentinel(directories[2], primary, down_after_ms=60_000) as port:
+            replica_client.replicaof("NO", "ONE")
+            settings.VALKEY_URL = f"redis+sentinel://127.0.0.1:{port}/board/0"
+            play(scenario)
+
+
+def test_a_slow_check_of_the_primary_delays_no_hit(play, monkeypatch):
+    checks = []
+
+    async def hang(subscription):
+        checks.append(subscription)
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(feed_module, "check_subscription", hang)
+    monkeypatch.setattr(feed_module, "SENTINEL_SCHEMES", ("redis://",))
+    monkeypatch.setattr(feed_module, "_PRIMARY_CHECK_SECONDS", 0)
+
+    async def scenario(service):
+        await service.warm()
+        assert len(checks) == 1
+
+    play(scenario)
 
 
 def test_the_setting_turns_the_cache_off(play, server, settings):

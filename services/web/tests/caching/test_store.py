@@ -125,6 +125,14 @@ def test_a_large_value_is_not_stored_and_ends_the_former_one(store, clock):
     assert len(store) == 0
 
 
+def test_a_slow_response_does_not_replace_a_newer_one(store, clock):
+    before = clock()
+    store.invalidate(["a"])
+    store.put("post", newer := entry(clock(), "a"))
+    store.put("post", entry(before, "a"))
+    assert store.get("post") is newer
+
+
 def test_the_memory_of_recent_changes_is_bounded_without_letting_an_outdated_response_in(store, clock, monkeypatch):
     monkeypatch.setattr(module, "RECENT_GROUPS_MAX", 3)
     before = clock()

@@ -202,10 +202,12 @@ class CommentsView(APIView):
         query = query_of(request, CommentListQuery)
         article_id = query["article_id"]
         access = articles.require(article_id, token_of(request), scope_of(request))
+        group = change_feed.of_subject(article_id)
         # The ETags are computed before the comments are read, so that a concurrent change cannot tag an old page as new.
         shared_tag, caller_tag = _etags(request, article_id)
         if (client_tag := request.META.get("HTTP_IF_NONE_MATCH")) in (shared_tag, caller_tag):
-            return HttpResponseNotModified(headers={"ETag": client_tag})
+            unchanged = HttpResponseNotModified(headers={"ETag": client_tag})
+            return cacheable(unchanged, group, is_personal=client_tag == caller_tag or access == Access.READ_ONLY)
         items, next_cursor = paging.comment_page(**query)
         thread = selectors.thread_get(article_id)
         counts = {"comment_count": thread.comment_count, "comment_version": thread.comment_version}
@@ -213,7 +215,7 @@ class CommentsView(APIView):
         tag = caller_tag if has_hidden_comment else shared_tag
         response = Response(for_caller(request, ThreadOutput, listed(items, next_cursor) | counts), headers={"ETag": tag})
         is_personal = has_hidden_comment or access == Access.READ_ONLY  # Writers and staff see more of what is hidden.
-        return cacheable(response, change_feed.of_subject(article_id), is_personal=is_personal)
+        return cacheable(response, group, is_personal=is_personal)
 
 
 def _etags(request: Request, article_id: int) -> tuple[str, str]:

@@ -9,17 +9,16 @@ import asyncio
 import logging
 import secrets
 from collections.abc import Callable, Collection
-from contextlib import suppress
 
 from django.conf import settings
 from redis.asyncio.client import PubSub
-from redis.exceptions import RedisError
 from servicekit.runtime.change_feed import EVERYTHING
 
 from board_web.caching.store import Store, store
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.5  # While a probe's reply is later than this, requests bypass the cache.
+RECONNECT_SECONDS = 5.0  # Without a reply for this long, the connection counts as lost.
 MARKER_KEY = "board_web:cache-marker"
 # The marker is a random value that stays until Valkey is emptied. Trying to set it also shows whether Valkey refuses writes, as
 # a full one does. ARGV[1] is new for each probe. The reply has the shape of PING's, so that redis-py passes it on as a message.
@@ -72,20 +71,19 @@ class Follower:
             asyncio.run_coroutine_threadsafe(self.catch_up(), self._loop).result()
 
     async def run(self, subscription: PubSub) -> None:
-        """Send probes on a subscription to the feed whenever requests wait for one, until it fails or this is cancelled."""
+        """Send probes on a subscription to the feed whenever requests wait for one. Raises RedisError or TimeoutError."""
         self.invalidate([EVERYTHING])
         if not settings.RESPONSE_CACHE:  # The store then stays suspended.
             return
         self._loop = asyncio.get_running_loop()
         self._is_wanted = asyncio.Event()
         try:
-            with suppress(RedisError, OSError):  # The feed notices that too, and subscribes again.
-                while True:
-                    self._this_probe, self._next_probe = self._next_probe, asyncio.Event()
-                    self._check(await self._probe(subscription))
-                    self._this_probe.set()
-                    await self._is_wanted.wait()
-                    self._is_wanted.clear()
+            while True:
+                self._this_probe, self._next_probe = self._next_probe, asyncio.Event()
+                self._check(await self._probe(subscription))
+                self._this_probe.set()
+                await self._is_wanted.wait()
+                self._is_wanted.clear()
         finally:
             self.suspend()
 
@@ -108,8 +106,9 @@ class Follower:
         self._probe_id, self._reply = secrets.token_hex(8), loop.create_future()
         timeout = loop.call_later(TIMEOUT_SECONDS, self.suspend)
         try:
-            await subscription.execute_command("EVAL", _PROBE, 1, MARKER_KEY, self._probe_id)
-            return await self._reply
+            async with asyncio.timeout(RECONNECT_SECONDS):
+                await subscription.execute_command("EVAL", _PROBE, 1, MARKER_KEY, self._probe_id)
+                return await self._reply
         finally:
             timeout.cancel()
 

@@ -24,6 +24,7 @@ _KEYED_HEADERS = (b"host", b"accept", b"accept-encoding", b"prefer")
 VARY_ALLOWED = frozenset({*_KEYED_HEADERS, b"accept-language", b"authorization", b"cookie", b"origin"})
 # Any request directive counts as `no-cache`. Of the conditions, the cache evaluates only If-None-Match.
 NO_CACHE_HEADERS = (b"cache-control", b"pragma")
+IF_NONE_MATCH = b"if-none-match"
 _BYPASSING_HEADERS = frozenset(
     {
         *NO_CACHE_HEADERS,
@@ -73,7 +74,7 @@ def _is_plain_get(scope: Scope, headers: dict[bytes, bytes]) -> bool:
     has_repeated_header = len(headers) != len(scope["headers"])
     if scope["method"] != "GET" or has_repeated_header or not _BYPASSING_HEADERS.isdisjoint(headers):
         return False
-    return headers.get(b"connection", b"").lower() in _PLAIN_CONNECTIONS and b"*" not in headers.get(b"if-none-match", b"")
+    return headers.get(b"connection", b"").lower() in _PLAIN_CONNECTIONS and b"*" not in headers.get(IF_NONE_MATCH, b"")
 
 
 def _preferences(cookie: bytes, accept_language: bytes) -> Hashable | None:

@@ -9,6 +9,7 @@ import time
 from collections.abc import Hashable
 from contextlib import suppress
 from functools import lru_cache
+from http import HTTPStatus
 
 from cachetools import LRUCache
 from servicekit.rest.serving.asgi import Application, Message, Receive, Scope, Send
@@ -17,7 +18,7 @@ from servicekit.telemetry.middleware import count_request
 
 from board_web.caching import guest_pages, responses
 from board_web.caching.follower import follower
-from board_web.caching.keys import Keys, keys_of
+from board_web.caching.keys import IF_NONE_MATCH, Keys, keys_of
 from board_web.caching.statistics import HIT, MISS, statistics
 from board_web.caching.store import TTL_SECONDS, Entry, Epoch, store
 from board_web.memoize import capacity
@@ -27,7 +28,7 @@ WAITING_MAX = 256  # Further requests do not wait for the feed or for each other
 SHARED_KEYS_MAX = 1024
 EPOCHS_MAX = 64
 ADDRESSES_MAX = 256
-ROUTE = "gateway:cache"  # The label of hits in the metrics of requests.
+ROUTE = "gateway:cache"  # The label of hits in the metrics of requests. One that becomes a 304 counts as 200 there.
 
 
 class ResponseCache:
@@ -47,7 +48,13 @@ class ResponseCache:
         keys = keys_of(scope, request_headers) if store.is_active else None
         if keys is None:
             await self._application(scope, receive, lambda message: send(responses.without_directives(message)))
-        elif (entry := await self._find(keys)) is None:
+            return
+        entry = await self._find(keys)
+        # A service's 304 has no body to store. So for a cacheable response, the cache evaluates the condition itself.
+        if IF_NONE_MATCH in request_headers and (entry is not None or hash(keys.shared) in self._shared_keys):
+            send = responses.evaluating(request_headers[IF_NONE_MATCH], send)
+            scope = scope | {"headers": [header for header in scope["headers"] if header[0] != IF_NONE_MATCH]}
+        if entry is None:
             await self._fetch(keys, scope, receive, send)
         else:
             await _send_hit(entry, scope, request_headers, send)
@@ -110,6 +117,8 @@ class ResponseCache:
         if directives is None:
             return
         statistics.count(MISS)
+        if start["status"] == HTTPStatus.NOT_MODIFIED:
+            return
         epoch = None if directives.epoch is None else self._confirm((keys.audience, directives.epoch), requested_at, start)
         response = responses.to_cache(start, body, directives)
         entry = Entry(response, keys.size + response.size, directives.groups, requested_at, client, epoch)
@@ -149,10 +158,9 @@ def _network_name(address: str) -> str:  # Parsing the address would cost more t
 
 async def _send_hit(entry: Entry, scope: Scope, request_headers: dict[bytes, bytes], send: Send) -> None:
     response: responses.CachedResponse = entry.value
-    status, headers, body = responses.as_hit(response, entry.epoch.headers if entry.epoch else [], request_headers)
     if response.viewed_article_id is not None:
         guest_pages.count_view(scope, response.viewed_article_id)
     statistics.count(HIT)
-    count_request("GET", status, ROUTE)
-    await send({"type": "http.response.start", "status": status, "headers": headers})
-    await send({"type": "http.response.body", "body": body})
+    count_request("GET", HTTPStatus.OK.value, ROUTE)
+    await send(responses.start_of_hit(response, entry.epoch.headers if entry.epoch else [], request_headers))
+    await send({"type": "http.response.body", "body": response.body})

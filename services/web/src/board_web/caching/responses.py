@@ -6,7 +6,7 @@ from http import HTTPStatus
 
 from servicekit import correlation
 from servicekit.rest import caching
-from servicekit.rest.serving.asgi import Message
+from servicekit.rest.serving.asgi import Message, Send
 
 from board_web.caching import guest_pages
 from board_web.caching.keys import VARY_ALLOWED
@@ -42,9 +42,9 @@ class CachedResponse:
 
 
 def directives_of(start: Message) -> Directives | None:
-    """Return the directives of the message that starts a response, or None if the response may not be stored."""
+    """Return the directives of the message that starts a response, or None if it is not cacheable."""
     headers = dict(start["headers"])
-    if start["status"] != HTTPStatus.OK or _CONTROL not in headers or b"set-cookie" in headers:
+    if start["status"] not in (HTTPStatus.OK, HTTPStatus.NOT_MODIFIED) or _CONTROL not in headers or b"set-cookie" in headers:
         return None
     varies_with = [name.strip() for key, value in start["headers"] if key == b"vary" for name in value.lower().split(b",")]
     if not VARY_ALLOWED.issuperset(varies_with):
@@ -76,12 +76,27 @@ def to_cache(start: Message, body: bytes, directives: Directives) -> CachedRespo
     return CachedResponse(headers, body, directives.viewed_article_id)
 
 
-def as_hit(response: CachedResponse, epoch_headers: Headers, request_headers: dict[bytes, bytes]) -> tuple[int, Headers, bytes]:
-    """Return the status, the headers and the body for one request. The status is 304 if the client has the body already."""
+def start_of_hit(response: CachedResponse, epoch_headers: Headers, request_headers: dict[bytes, bytes]) -> Message:
+    """Return the message that starts the response to one request."""
     correlation_id = correlation.valid_or_new_id(request_headers.get(_CORRELATION, b"").decode("latin-1"))
     headers = [*response.headers, *epoch_headers, (_CORRELATION, correlation_id.encode()), _HIT]
-    if b"if-none-match" in request_headers:
-        etag = dict(response.headers).get(b"etag", b"").removeprefix(b"W/")  # The comparison is weak (RFC 9110, 13.1.2).
-        if etag and etag in request_headers[b"if-none-match"]:
-            return HTTPStatus.NOT_MODIFIED.value, [header for header in headers if not header[0].startswith(b"content-")], b""
-    return HTTPStatus.OK.value, headers, response.body
+    return {"type": "http.response.start", "status": HTTPStatus.OK.value, "headers": headers}
+
+
+def evaluating(if_none_match: bytes, send: Send) -> Send:
+    """Wrap `send`, so that it turns a 200 response into a 304 if the client has named its ETag."""
+    is_unchanged = False
+
+    async def send_or_304(message: Message) -> None:
+        nonlocal is_unchanged
+        if message["type"] == "http.response.start":
+            etag = dict(message["headers"]).get(b"etag", b"").removeprefix(b"W/")  # The comparison is weak (RFC 9110, 13.1.2).
+            is_unchanged = message["status"] == HTTPStatus.OK and etag != b"" and etag in if_none_match
+            if is_unchanged:
+                headers = [header for header in message["headers"] if not header[0].startswith(b"content-")]
+                message = {**message, "status": HTTPStatus.NOT_MODIFIED.value, "headers": headers}
+        elif is_unchanged:
+            message = {**message, "body": b""}
+        await send(message)
+
+    return send_or_304

@@ -109,9 +109,11 @@ class Store:
             return entry
 
     def put(self, key: Hashable, entry: Entry) -> None:
-        """Replace the key's entry. The new one is left out if it is too large, or if it may be outdated already."""
+        """Replace the key's older entry. The new one is left out if it is too large, or if it may be outdated already."""
         size = ENTRY_BYTES + entry.size
         with self._lock:
+            if key in self._entries and self._entries[key].requested_at > entry.requested_at:
+                return
             self._drop(key)
             if size > self.bytes_max * ENTRY_SHARE_MAX or self._may_be_outdated(entry):
                 return

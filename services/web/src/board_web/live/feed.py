@@ -20,6 +20,7 @@ from django.conf import settings
 from redis.asyncio.client import PubSub
 from redis.exceptions import RedisError, ResponseError
 from servicekit.runtime import change_feed
+from servicekit.runtime.valkey import SENTINEL_SCHEMES
 from servicekit.runtime.valkey_async import check_subscription, client_for
 
 from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
@@ -29,8 +30,8 @@ from board_web.live.changes import Changes
 from board_web.live.event_history import history
 
 log = logging.getLogger(__name__)
-# The feed checks whether Valkey has failed over after this long without a message, and between messages every _CHECK_SECONDS.
-SILENCE_SECONDS, _CHECK_SECONDS = 5.0, 1.0
+SILENCE_SECONDS = 5.0  # The timeout of the connection, and how often the cache's expired entries are dropped.
+_PRIMARY_CHECK_SECONDS = 0.5
 # The worker's channel for the state of the Kafka cluster (`board_web.console.snapshot_store`).
 CLUSTER_CHANNEL = "board_web:cluster"
 _POSTS_CHANNEL = "read_view:news"
@@ -51,6 +52,13 @@ DATA = b"data: "
 def encode(update: Json) -> bytes:
     """Return a server-sent event."""
     return DATA + json.dumps(update, separators=(",", ":")).encode() + b"\n\n"
+
+
+async def _watch_primary(subscription: PubSub) -> None:
+    """Raise ConnectionError once the Sentinels have replaced the primary, which may still answer but gets no more changes."""
+    while True:
+        await asyncio.sleep(_PRIMARY_CHECK_SECONDS)
+        await check_subscription(subscription)
 
 
 class TooMany(Exception):
@@ -125,29 +133,26 @@ class Feed:
                     # Only RESP3 allows the cache's probes on a connection that has subscribed.
                     client_for(settings.VALKEY_URL, SILENCE_SECONDS, socket_keepalive=True, protocol=3) as client,
                     client.pubsub() as subscription,
+                    asyncio.TaskGroup() as tasks,  # The failure of any task ends the subscription.
                 ):
                     await subscription.subscribe(change_feed.CHANNEL, BADGE_CHANNEL, THREADS, *CHANNELS)
-                    await self._follow(subscription)
-            except (RedisError, OSError, ValueError, LookupError, TypeError) as error:
+                    if settings.VALKEY_URL.startswith(SENTINEL_SCHEMES):
+                        tasks.create_task(_watch_primary(subscription))
+                    await self._follow(subscription, tasks)
+            except* (RedisError, OSError, ValueError, LookupError, TypeError) as errors:
                 # Valkey is down, or another release has published an update in a different format.
-                log.warning("open pages are not updated, and requests bypass the cache: %r", error)
+                log.warning("open pages are not updated, and requests bypass the cache: %r", errors.exceptions[0])
             await asyncio.sleep(RETRY_SECONDS)
 
-    async def _follow(self, subscription: PubSub) -> None:
+    async def _follow(self, subscription: PubSub, tasks: asyncio.TaskGroup) -> None:
         """Handle the subscription's messages until it fails."""
-        check_at = 0.0
-        try:
-            while True:
-                message = await self._next_message(subscription)
-                if message is not None:
-                    await self._handle(message, subscription)
-                if time.monotonic() >= check_at:
-                    check_at = time.monotonic() + _CHECK_SECONDS
-                    await check_subscription(subscription)  # A replaced primary still answers, but has no new changes.
-                    if self._cache is not None:
-                        self._cache.drop_expired()
-        finally:
-            await self._stop_probing()
+        self._probing, expire_at = None, 0.0
+        while True:
+            if (message := await self._next_message(subscription)) is not None:
+                await self._handle(message, subscription, tasks)
+            if self._cache is not None and time.monotonic() >= expire_at:
+                expire_at = time.monotonic() + SILENCE_SECONDS
+                self._cache.drop_expired()
 
     async def _next_message(self, subscription: PubSub) -> Json | None:
         try:
@@ -158,7 +163,7 @@ class Feed:
             return {"type": "pong", "data": None}
         return message
 
-    async def _handle(self, message: Json, subscription: PubSub) -> None:
+    async def _handle(self, message: Json, subscription: PubSub, tasks: asyncio.TaskGroup) -> None:
         if message["type"] == "message":
             self._on_message(message["channel"].decode(), message["data"])
         elif message["type"] == "pong" and self._cache is not None:
@@ -166,7 +171,9 @@ class Feed:
         else:  # Valkey confirms each channel, also when redis-py has reconnected by itself.
             await self._stop_probing()
             if message["channel"] == CHANNELS[-1].encode():
-                await self._begin(subscription)
+                await self._begin()
+                if self._cache is not None:
+                    self._probing = tasks.create_task(self._cache.run(subscription))
 
     def _on_message(self, channel: str, data: bytes) -> None:
         if channel == change_feed.CHANNEL:
@@ -178,15 +185,13 @@ class Feed:
         else:
             self._on_update(data)
 
-    async def _begin(self, subscription: PubSub) -> None:
+    async def _begin(self) -> None:
         """Start anew after subscribing, because messages may have been missed."""
         # Load the counts after subscribing, so that no change is missed in between.
         await badges.load()
         await unread_threads.load()
         self._restart_histories()
         self.end()
-        if self._cache is not None:
-            self._probing = asyncio.create_task(self._cache.run(subscription))
 
     async def _stop_probing(self) -> None:
         if (probing := self._probing) is not None:
