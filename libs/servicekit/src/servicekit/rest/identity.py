@@ -3,6 +3,7 @@
 A token is valid until it expires or is revoked (`revocations.py`). Accounts, passwords and authorization are up to each service.
 """
 
+import time
 from dataclasses import dataclass
 from dataclasses import field as dataclass_field
 from datetime import UTC, datetime, timedelta
@@ -105,7 +106,7 @@ def _read_cached(token: bytes) -> tuple[Caller, int]:
 def _read_unexpired(token: bytes) -> tuple[Caller, int]:
     """Verify a token, using the cached result until the token expires."""
     caller, expires = _read_cached(token)
-    return (caller, expires) if datetime.now(UTC).timestamp() < expires else _read(token, public_key())
+    return (caller, expires) if time.time() < expires else _read(token, public_key())
 
 
 @cache

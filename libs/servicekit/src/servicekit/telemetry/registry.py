@@ -6,6 +6,7 @@ import socket
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from functools import cache
 from socketserver import TCPServer
 
 from django.db import connections
@@ -58,12 +59,15 @@ class Registry(CollectorRegistry):
             name: Histogram(name, text, names, buckets=buckets, registry=self)
             for name, (text, names, buckets) in HISTOGRAMS.items()
         }
+        # Finding a series by its labels costs more than updating it. The library keeps every series anyway.
+        self._counter_with = cache(lambda name, labels: self._counters[name].labels(*labels))
+        self._histogram_with = cache(lambda name, labels: self._histograms[name].labels(*labels))
 
     def count(self, name: str, labels: tuple[str, ...], amount: int) -> None:
-        self._counters[name].labels(*labels).inc(amount)
+        self._counter_with(name, labels).inc(amount)
 
     def observe(self, name: str, labels: tuple[str, ...], seconds: float) -> None:
-        self._histograms[name].labels(*labels).observe(seconds)
+        self._histogram_with(name, labels).observe(seconds)
 
     def collect(self) -> Iterator[Metric]:
         sampled = {

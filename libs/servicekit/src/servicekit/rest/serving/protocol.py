@@ -15,6 +15,7 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
 
 from servicekit.rest.problems import RETRY_AFTER_SECONDS
 from servicekit.rest.serving.asgi import Application, Message, Receive, Scope, Send
+from servicekit.rest.serving.coalescing import CoalescingWriter
 from servicekit.telemetry.middleware import count_request
 
 HEAD_SECONDS = 10.0
@@ -51,6 +52,7 @@ class BoundedHeadProtocol(HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self.flow: _Flow = _Flow(transport, self._takes_input)
+        self._writer = CoalescingWriter(transport, self.loop)
         self._unparsed = bytearray()
         self._send_timer = self.loop.call_later(_SEND_SECONDS, self._check_sending)
         self._start_head_timer()
@@ -126,12 +128,14 @@ class BoundedHeadProtocol(HttpToolsProtocol):
             super().on_message_complete()
 
     def on_response_complete(self) -> None:
+        self._writer.flush()
         super().on_response_complete()  # It starts the next request, or else the idle timer, which only a new head stops.
         self.data_received(b"")
         self.flow.resume_reading()
 
     def _start_asgi_task(self, cycle: RequestResponseCycle, app: Any) -> None:
         self._running = cycle
+        cycle.transport = self._writer  # type: ignore[assignment]  # It has the three methods that a response uses.
         is_http_1_0 = cycle.scope["http_version"] == "1.0"
         application: Any = partial(_serve_http_1_0, app, cycle) if is_http_1_0 else app
         super()._start_asgi_task(cycle, application)
@@ -166,6 +170,7 @@ class BoundedHeadProtocol(HttpToolsProtocol):
         if self.pipeline or (self._running and not is_in_body and not self.cycle.response_complete):
             return
         self.logger.warning(text)
+        self._writer.flush()
         if is_in_body:
             self.cycle.disconnected = True
         if not (is_in_body and self.cycle.response_started):
