@@ -480,3 +480,27 @@ def test_the_setting_turns_the_cache_off(play, server, settings):
         assert store.is_suspended and not any([(await service.get()).is_hit for _ in range(3)])
 
     play(scenario)
+
+
+def test_a_probe_without_a_reply_ends_the_subscription(play, monkeypatch):
+    async def scenario(service):
+        await service.warm()
+        with monkeypatch.context() as patch:
+            patch.setattr(follower_module, "RECONNECT_SECONDS", 0)
+            patch.setattr(follower, "on_reply", lambda reply: None)
+            assert not (await service.get()).is_hit
+        await service.warm()
+
+    play(scenario)
+
+
+def test_expired_entries_leave_the_memory_without_any_request(play, monkeypatch):
+    monkeypatch.setattr(follower_module, "EXPIRY_SECONDS", 0.001)
+
+    async def scenario(service):
+        await service.warm()
+        monkeypatch.setattr(store_module, "TTL_SECONDS", 0)
+        await until(lambda: len(store) == 0)
+        assert store.is_active
+
+    play(scenario)

@@ -19,6 +19,7 @@ from board_web.caching.store import Store, store
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.5  # While a probe's reply is later than this, requests bypass the cache.
 RECONNECT_SECONDS = 5.0  # Without a reply for this long, the connection counts as lost.
+EXPIRY_SECONDS = 5.0
 MARKER_KEY = "board_web:cache-marker"
 # The marker is a random value that stays until Valkey is emptied. Trying to set it also shows whether Valkey refuses writes, as
 # a full one does. ARGV[1] is new for each probe. The reply has the shape of PING's, so that redis-py passes it on as a message.
@@ -41,8 +42,9 @@ class Follower:
         self._probe_id = ""
         self._reply: asyncio.Future[str] | None = None
         self._is_wanted = asyncio.Event()
-        # Requests wait for these, which are set when the probe under way, and the one after it, has ended.
-        self._this_probe, self._next_probe = asyncio.Event(), asyncio.Event()
+        # The requests that wait for the probe under way, and for the one after it.
+        self._waiting_for_this: list[asyncio.Future[None]] = []
+        self._waiting_for_next: list[asyncio.Future[None]] = []
 
     def watch(self, group: str, callback: Callable[[], None]) -> None:
         """Call back, in the event loop, whenever the group may have changed. This is for copies that are kept elsewhere."""
@@ -54,17 +56,16 @@ class Follower:
             if group in groups or EVERYTHING in groups:
                 callback()
 
-    def drop_expired(self) -> None:
-        self._store.drop_expired()
-
     async def catch_up(self) -> None:
         """Return when the store has all changes that were published before this call, or has been emptied for lack of them.
 
         Concurrent requests share a probe. It must be the next one, because one that is under way may predate a change.
         """
-        if not self._store.is_suspended:
+        if self._loop is not None and not self._store.is_suspended:
+            waiter = self._loop.create_future()
+            self._waiting_for_next.append(waiter)
             self._is_wanted.set()
-            await self._next_probe.wait()
+            await waiter
 
     def catch_up_in_thread(self) -> None:
         if self._loop is not None and not self._store.is_suspended:
@@ -77,14 +78,16 @@ class Follower:
             return
         self._loop = asyncio.get_running_loop()
         self._is_wanted = asyncio.Event()
+        expiring = asyncio.create_task(self._drop_expired())
         try:
             while True:
-                self._this_probe, self._next_probe = self._next_probe, asyncio.Event()
-                self._check(await self._probe(subscription))
-                self._this_probe.set()
+                self._waiting_for_this, self._waiting_for_next = self._waiting_for_next, []
+                self._check(await self._probe(subscription, self._loop))
+                _release(self._waiting_for_this)
                 await self._is_wanted.wait()
                 self._is_wanted.clear()
         finally:
+            expiring.cancel()
             self.suspend()
 
     def on_reply(self, reply: bytes | None) -> None:
@@ -96,21 +99,29 @@ class Follower:
     def suspend(self) -> None:
         """Empty the store until a probe succeeds, and let the waiting requests go on to their services."""
         self._store.suspend()
-        self._this_probe.set()
-        self._next_probe.set()
-        self._next_probe = asyncio.Event()
+        _release(self._waiting_for_this)
+        _release(self._waiting_for_next)
 
-    async def _probe(self, subscription: PubSub) -> str:
-        """Return Valkey's marker."""
-        loop = asyncio.get_running_loop()
+    async def _drop_expired(self) -> None:
+        """Free the memory of entries that nobody has asked for again."""
+        while True:
+            await asyncio.sleep(EXPIRY_SECONDS)
+            self._store.drop_expired()
+
+    async def _probe(self, subscription: PubSub, loop: asyncio.AbstractEventLoop) -> str:
+        """Return Valkey's marker. Raises TimeoutError after RECONNECT_SECONDS."""
         self._probe_id, self._reply = secrets.token_hex(8), loop.create_future()
-        timeout = loop.call_later(TIMEOUT_SECONDS, self.suspend)
+        timers = loop.call_later(TIMEOUT_SECONDS, self.suspend), loop.call_later(RECONNECT_SECONDS, self._give_up)
         try:
-            async with asyncio.timeout(RECONNECT_SECONDS):
-                await subscription.execute_command("EVAL", _PROBE, 1, MARKER_KEY, self._probe_id)
-                return await self._reply
+            await subscription.execute_command("EVAL", _PROBE, 1, MARKER_KEY, self._probe_id)
+            return await self._reply
         finally:
-            timeout.cancel()
+            for timer in timers:
+                timer.cancel()
+
+    def _give_up(self) -> None:
+        if self._reply is not None and not self._reply.done():
+            self._reply.set_exception(TimeoutError("Valkey has not answered the cache's probe"))
 
     def _check(self, marker: str) -> None:
         """Start anew unless Valkey takes writes and still has the data of the previous probe."""
@@ -119,6 +130,13 @@ class Follower:
         if marker == _REFUSED or marker != self._marker or self._store.is_suspended:
             self._store.restart()
         self._marker = marker
+
+
+def _release(waiters: list[asyncio.Future[None]]) -> None:
+    for waiter in waiters:
+        if not waiter.done():  # Its request may have been cancelled.
+            waiter.set_result(None)
+    waiters.clear()
 
 
 follower = Follower(store)

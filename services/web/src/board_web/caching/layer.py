@@ -134,13 +134,17 @@ class ResponseCache:
 
 async def _current_entry(keys: Keys) -> Entry | None:
     """Return the caller's entry if it is still there after the feed has been read to its end."""
-    if not store.has(keys.shared) and not store.has(keys.personal):
+    if store.has(keys.shared):
+        key = keys.shared
+    elif store.has(keys.personal):
+        key = keys.personal
+    else:
         return None
     await follower.catch_up()
     # The list of revoked tokens is loaded in another thread, which may not have finished.
     if keys.member_id is not None and store.has_just_changed(change_feed.of_member(keys.member_id)):
         return None
-    return store.get(keys.shared) or store.get(keys.personal)
+    return store.get(key)
 
 
 def _client_of(scope: Scope, keys: Keys) -> Hashable:
@@ -161,6 +165,6 @@ async def _send_hit(entry: Entry, scope: Scope, request_headers: dict[bytes, byt
     if response.viewed_article_id is not None:
         guest_pages.count_view(scope, response.viewed_article_id)
     statistics.count(HIT)
-    count_request("GET", HTTPStatus.OK.value, ROUTE)
+    count_request("GET", HTTPStatus.OK, ROUTE)
     await send(responses.start_of_hit(response, entry.epoch.headers if entry.epoch else [], request_headers))
     await send({"type": "http.response.body", "body": response.body})

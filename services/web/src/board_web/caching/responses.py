@@ -80,7 +80,7 @@ def start_of_hit(response: CachedResponse, epoch_headers: Headers, request_heade
     """Return the message that starts the response to one request."""
     correlation_id = correlation.valid_or_new_id(request_headers.get(_CORRELATION, b"").decode("latin-1"))
     headers = [*response.headers, *epoch_headers, (_CORRELATION, correlation_id.encode()), _HIT]
-    return {"type": "http.response.start", "status": HTTPStatus.OK.value, "headers": headers}
+    return {"type": "http.response.start", "status": HTTPStatus.OK, "headers": headers}
 
 
 def evaluating(if_none_match: bytes, send: Send) -> Send:
@@ -94,7 +94,7 @@ def evaluating(if_none_match: bytes, send: Send) -> Send:
             is_unchanged = message["status"] == HTTPStatus.OK and etag != b"" and etag in if_none_match
             if is_unchanged:
                 headers = [header for header in message["headers"] if not header[0].startswith(b"content-")]
-                message = {**message, "status": HTTPStatus.NOT_MODIFIED.value, "headers": headers}
+                message = {**message, "status": HTTPStatus.NOT_MODIFIED, "headers": headers}
         elif is_unchanged:
             message = {**message, "body": b""}
         await send(message)

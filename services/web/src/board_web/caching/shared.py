@@ -3,7 +3,7 @@
 Guests do not use it. Their whole responses are cached, and one that was made from an entry here could get twice as old.
 """
 
-import json
+import pickle
 import time
 from collections.abc import Collection, Hashable
 from dataclasses import dataclass
@@ -25,15 +25,15 @@ RENEW_SECONDS = TTL_SECONDS / 2
 
 @dataclass(slots=True)
 class _Stored:
-    encoded: str
+    encoded: bytes
     is_being_renewed: bool = False
 
 
 class Shared(Generic[Value]):
     """One request's access to the entry with this key. Create it before the request asks any service for the entry's content.
 
-    Only readers who may read the same boards share an entry, and staff share none with members. A value must be JSON. It is
-    stored encoded, so each reader gets a copy that they may change, with lists in place of tuples.
+    Only readers who may read the same boards share an entry, and staff share none with members. A value is stored pickled,
+    as in Django's own memory cache, so each reader gets a copy that they may change.
     """
 
     def __init__(self, request: HttpRequest | None, user: User | None, key: Hashable, groups: Collection[str]) -> None:
@@ -56,12 +56,12 @@ class Shared(Generic[Value]):
         if not stored.is_being_renewed and time.monotonic() - entry.requested_at >= RENEW_SECONDS:
             stored.is_being_renewed = True
             return None
-        value: Value = json.loads(stored.encoded)
+        value: Value = pickle.loads(stored.encoded)
         return value
 
     def put(self, value: Value) -> None:
         """Share a value. It must have nothing that only this reader may see."""
         if self._is_used and self._user is not None:
-            encoded = json.dumps(value)
+            encoded = pickle.dumps(value)
             size = len(encoded) + len(repr(self._key))
             store.put(self._key, Entry(_Stored(encoded), size, self._groups, self._requested_at, client=self._user.id))

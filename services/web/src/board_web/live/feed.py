@@ -10,6 +10,7 @@ This is web's only subscription to changes. It also fills the `event_history`, w
 import asyncio
 import json
 import logging
+import math
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
@@ -30,7 +31,7 @@ from board_web.live.changes import Changes
 from board_web.live.event_history import history
 
 log = logging.getLogger(__name__)
-SILENCE_SECONDS = 5.0  # The timeout of the connection, and how often the cache's expired entries are dropped.
+SILENCE_SECONDS = 5.0  # How long Valkey may take to accept a connection or a command.
 _PRIMARY_CHECK_SECONDS = 0.5
 # The worker's channel for the state of the Kafka cluster (`board_web.console.snapshot_store`).
 CLUSTER_CHANNEL = "board_web:cluster"
@@ -103,8 +104,6 @@ class Cache(Protocol):
 
     def invalidate(self, groups: Collection[str]) -> None: ...
 
-    def drop_expired(self) -> None: ...
-
 
 class Feed:
     """Broadcasts the updates to all viewers, in one event loop. It calls `on_snapshot` for each new cluster snapshot."""
@@ -146,17 +145,14 @@ class Feed:
 
     async def _follow(self, subscription: PubSub, tasks: asyncio.TaskGroup) -> None:
         """Handle the subscription's messages until it fails."""
-        self._probing, expire_at = None, 0.0
+        self._probing = None
         while True:
             if (message := await self._next_message(subscription)) is not None:
                 await self._handle(message, subscription, tasks)
-            if self._cache is not None and time.monotonic() >= expire_at:
-                expire_at = time.monotonic() + SILENCE_SECONDS
-                self._cache.drop_expired()
 
     async def _next_message(self, subscription: PubSub) -> Json | None:
         try:
-            message: Json | None = await subscription.get_message(timeout=SILENCE_SECONDS)
+            message: Json | None = await subscription.get_message(timeout=math.inf)
         except ResponseError:
             if self._probing is None:  # Otherwise Valkey has only refused a probe, and the subscription still works.
                 raise

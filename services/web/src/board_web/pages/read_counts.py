@@ -19,12 +19,27 @@ def add_views(articles: list[Article], reader: User | None = None) -> None:
         thumbnails.drop_unavailable(articles)
     ids = {int(article["id"]) for article in articles}
     view_counts, last_visits = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
-    since = unread.since(reader) if reader is not None else ""  # Older posts never count as unread.
     for article in articles:
         article["view_count"] = view_counts.get(int(article["id"]), 0)
+    if reader is not None:
+        _mark(articles, reader, last_visits)
+
+
+def add_marks(articles: list[Article], reader: User) -> None:
+    """Set only the member's own marks, on posts whose view counts all readers share."""
+    ids = {int(article["id"]) for article in articles}
+    buffered_visits = visits.waiting(reader.id, ids)
+    sql = f"SELECT article_id, comment_count, until FROM visit WHERE user_id = %s AND article_id IN ({places(ids)})"  # noqa: S608 - only %s placeholders
+    stored_visits = {article_id: Seen(count, until) for article_id, count, until in rows(sql, reader.id, *ids)}
+    _mark(articles, reader, stored_visits | buffered_visits)
+
+
+def _mark(articles: list[Article], reader: User, last_visits: dict[int, Seen]) -> None:
+    since = unread.since(reader)  # Older posts never count as unread.
+    for article in articles:
         if (visit := last_visits.get(int(article["id"]))) is not None:
             article["seen"], article["new_comments"] = visit, new_comments.count(article, visit)
-        elif reader is not None and not is_imported(article["id"]):
+        elif not is_imported(article["id"]):
             article["is_unread"] = article["created_at"] > since and article["writer_id"] != str(reader.id)
 
 

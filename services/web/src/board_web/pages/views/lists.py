@@ -32,7 +32,7 @@ from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages import _points
 from board_web.pages.new_comments import leave_out
 from board_web.pages.paging import Place
-from board_web.pages.read_counts import add_views
+from board_web.pages.read_counts import add_marks, add_views
 from board_web.ui import people
 from board_web.ui.errors import nobody
 from board_web.ui.own_writes import OwnWrites, row_of
@@ -116,7 +116,7 @@ class HomeLists:
 def home_lists(user: User | None, size: int, sort: str, cursor: str | None, request: HttpRequest | None = None) -> HomeLists:
     """Return what `home` shows, but with today's popular posts. Raises Unavailable if no service can list the posts.
 
-    With their `request`, members share the services' responses.
+    With their `request`, members share the services' responses and the view counts.
     """
     blocked = ids_blocked_by(user)
     drills_id = _drills_id()
@@ -134,7 +134,8 @@ def home_lists(user: User | None, size: int, sort: str, cursor: str | None, requ
         may_be_stale |= ranking.get("may_be_stale", False)
 
     _add_names_and_boards([*pinned, *items, *(popular or [])])
-    add_views(pinned + items, user)
+    if user is not None:
+        add_marks(pinned + items, user)
     for articles in (pinned, items):  # Together they could be more than the comment service counts at once.
         leave_out(blocked, articles, user)
     return HomeLists(
@@ -148,6 +149,7 @@ def _fetch_and_share(
     """Fetch a page of posts and, for the first one, today's popular posts. Lists have nothing hidden, so all may share them."""
     popular_future = part(lambda: board.popular_list(None)) if cursor is None else None
     page = _page_outside(drills_id, size, sort, cursor)
+    add_views(page.get("pinned", []) + page["items"])
     ranking = part_or_none(popular_future) if popular_future is not None else PopularList(items=[])
     if ranking is not None:
         shared.put((page, ranking))
