@@ -66,6 +66,18 @@ def test_writing_in_a_thread_follows_it_until_the_member_unfollows(board: Any) -
     assert (board.unseen(MINJI), board.summary(JUN)) == (2, [("reply", 1, False), ("thread", 1, False)])
 
 
+@pytest.mark.parametrize(("had_unfollowed", "unseen"), [(False, 1), (True, 0)])
+def test_a_writer_who_follows_before_the_fan_out_keeps_what_was_due(board: Any, had_unfollowed: bool, unseen: int) -> None:
+    post = board.post(MINJI)
+    board.comment(JUN, post)
+    if had_unfollowed:
+        board.call_api(JUN, "delete", f"follows/articles/{post}")
+    board.comment(CHULSU, post)
+    board.call_api(JUN, "put", f"follows/articles/{post}")
+    run_fan_out()
+    assert board.unseen(JUN) == unseen
+
+
 def test_followers_are_notified_once_despite_an_edit_a_republish_and_a_rebuild(board: Any) -> None:
     old = board.post(MINJI)
     for path in ("boards/1", f"articles/{old}"):

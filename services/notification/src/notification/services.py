@@ -6,7 +6,7 @@ from datetime import datetime
 
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
-from django.db.models import Q
+from django.db.models import Min, Q
 from django.utils import timezone
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.idling import wake_after_commit
@@ -70,7 +70,10 @@ def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool
     """Follow an ARTICLE or a BOARD from now on, or stop. Following ends a mute. Raises FieldConflict beyond FOLLOWS_MAX."""
     subject, follows = key_of(kind, subject_id), Follow.objects.filter(member_id=member_id)
     with _changing(member_id):
+        since = _now()
         if is_following and kind == ARTICLE:
+            # A writer follows already, and must not lose a comment whose notifications are still being sent.
+            since = _automatically_following_since(member_id, subject_id) or since
             Mute.objects.filter(member_id=member_id, article_id=subject_id).delete()
         follows.filter(subject=subject, is_following=not is_following).delete()  # Remove the opposite choice.
         # Members automatically follow the threads in which they have written. Only unfollowing such a thread needs a row.
@@ -80,8 +83,18 @@ def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool
             message = f"at most {FOLLOWS_MAX} threads and boards can be followed; unfollow some first"
             raise FieldConflict("subject_id", message, "too_many_follows")
         Follow.objects.get_or_create(
-            member_id=member_id, subject=subject, defaults={"is_following": is_following, "since": _now()}
+            member_id=member_id, subject=subject, defaults={"is_following": is_following, "since": since}
         )
+
+
+def _automatically_following_since(member_id: int, article_id: int) -> datetime | None:
+    """Return when the member first wrote in a thread, or None if they have not, or have unfollowed or muted it."""
+    has_chosen = Follow.objects.filter(member_id=member_id, subject=key_of(ARTICLE, article_id)).exists()
+    if has_chosen or Mute.objects.filter(member_id=member_id, article_id=article_id).exists():
+        return None
+    texts = Text.objects.filter(article_id=article_id, writer_id=member_id)
+    first_at: datetime | None = texts.aggregate(first_at=Min("created_at"))["first_at"]
+    return first_at
 
 
 def has_reached_all(article_id: int) -> bool:
