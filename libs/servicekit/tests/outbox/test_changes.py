@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 from peers.valkey import valkey
-from redis import RedisError
+from redis import exceptions
 from servicekit.outbox import changes
 from servicekit.runtime import change_feed
 from servicekit.runtime.project import service_name
@@ -21,9 +21,9 @@ def test_a_full_valkey_still_passes_a_note_on(tmp_path, settings, monkeypatch):
     assert set(groups) == {change_feed.of_subject(7), change_feed.of_publisher(service_name())}
 
 
-@pytest.mark.parametrize(("timeout_seconds", "calls"), [(0, 1), (3600, 3)], ids=["timeout", "quick failure"])
-def test_only_a_timeout_makes_later_notes_skip_valkey(monkeypatch, caplog, timeout_seconds, calls):
-    command = Mock(side_effect=RedisError("down"))
+@pytest.mark.parametrize(("timeout_seconds", "calls"), [(0, 1), (3600, 3)], ids=["slow", "quick"])
+def test_a_refused_connection_opens_the_circuit_breaker_only_if_it_was_slow(monkeypatch, caplog, timeout_seconds, calls):
+    command = Mock(side_effect=exceptions.ConnectionError("refused"))
     monkeypatch.setattr(changes, "_client", lambda *_: Mock(execute_command=command))
     monkeypatch.setattr(changes, "QUIET_SECONDS", 3600)
     monkeypatch.setattr(changes, "TIMEOUT_SECONDS", timeout_seconds)

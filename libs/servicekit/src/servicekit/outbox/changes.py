@@ -10,7 +10,7 @@ import logging
 import time
 from functools import cache
 
-from redis import RedisError
+from redis import RedisError, exceptions
 
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
 from servicekit.runtime import change_feed
@@ -30,9 +30,9 @@ _client = cache(valkey_client)
 
 
 class Changes:
-    """Sends the notes. After a timeout, a circuit breaker stops calls to Valkey for QUIET_SECONDS.
+    """Sends the notes. After an error, a circuit breaker stops calls to Valkey for QUIET_SECONDS.
 
-    A quick failure delays nobody, and leaves it closed. So no note is left out once a restarted Valkey is back.
+    A refused connection delays nobody, and leaves it closed. So no note is left out once a restarted Valkey is back.
     """
 
     def __init__(self) -> None:
@@ -61,7 +61,8 @@ class Changes:
         try:
             result = _client(url, TIMEOUT_SECONDS).execute_command(*command)  # type: ignore[no-untyped-call]
         except RedisError as error:
-            if time.monotonic() - began >= TIMEOUT_SECONDS:
+            is_restarting = isinstance(error, exceptions.ConnectionError) and time.monotonic() - began < TIMEOUT_SECONDS
+            if not is_restarting:
                 self._breaker.record_failure()
             if not self._is_failing:
                 log.warning("the notes about changes are not available: %s", error)
