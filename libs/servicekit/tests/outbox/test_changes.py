@@ -10,10 +10,14 @@ from servicekit.runtime import change_feed
 from servicekit.runtime.project import service_name
 
 
-def test_a_full_valkey_still_passes_a_note_on(tmp_path, settings, monkeypatch):
+def test_a_note_sets_its_key_and_is_passed_on_even_by_a_full_valkey(tmp_path, monkeypatch):
+    monkeypatch.setattr(changes, "NOTED_SECONDS", 600)
     with valkey(tmp_path) as server, server.client() as client, client.pubsub() as subscription:
         monkeypatch.setattr(changes, "_client", lambda *_: client)
         subscription.subscribe(change_feed.CHANNEL)
+        subscription.get_message(timeout=30)
+        changes.Changes().note("6")
+        assert 0 < client.ttl("changed:6") <= changes.NOTED_SECONDS
         subscription.get_message(timeout=30)
         client.config_set("maxmemory", 1)
         changes.Changes().note("7")

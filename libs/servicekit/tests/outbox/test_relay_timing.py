@@ -240,7 +240,7 @@ def test_circuit_breakers_skip_valkey_for_two_seconds_after_an_error(clock: Cloc
     `is_quiet` is true only if Valkey responds and has no such key.
     """
     waker, notes = waking._Waker(), changes.Changes()
-    # The commands of `notes` get an error, then "no such key", then "the key exists", and then a successful SET.
+    # The commands of `notes` get an error, then "no such key", then "the key exists", and then a successful note.
     valkey.publish.side_effect, valkey.execute_command.side_effect = [RedisError, 1], [RedisError, 0, 1, True]
     for seconds, is_quiet, calls in ((0, False, 1), (1.5, False, 1), (0.5, True, 2)):
         clock.now += seconds
@@ -251,7 +251,7 @@ def test_circuit_breakers_skip_valkey_for_two_seconds_after_an_error(clock: Cloc
     valkey.publish.assert_called_with("outbox:sample_service", b"")
     assert [call.args for call in valkey.execute_command.call_args_list[2:]] == [
         ("EXISTS", "changed:7"),
-        ("SET", "changed:7", "", "EX", 2),
+        ("EVAL", changes._NOTE, 1, "changed:7", 2, "changes", "sample_service:subjects subject:7"),
     ]
 
 
