@@ -495,7 +495,7 @@ def test_a_probe_without_a_reply_ends_the_subscription(play, monkeypatch):
 
 
 def test_expired_entries_leave_the_memory_without_any_request(play, monkeypatch):
-    monkeypatch.setattr(follower_module, "EXPIRY_SECONDS", 0.001)
+    monkeypatch.setattr(follower_module, "UPKEEP_SECONDS", 0.001)
 
     async def scenario(service):
         await service.warm()

@@ -19,7 +19,7 @@ from board_web.caching.store import Store, store
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.5  # While a probe's reply is later than this, requests bypass the cache.
 RECONNECT_SECONDS = 5.0  # Without a reply for this long, the connection counts as lost.
-EXPIRY_SECONDS = 5.0
+UPKEEP_SECONDS = 5.0
 MARKER_KEY = "board_web:cache-marker"
 # The marker is a random value that stays until Valkey is emptied. Trying to set it also shows whether Valkey refuses writes, as
 # a full one does. ARGV[1] is new for each probe. The reply has the shape of PING's, so that redis-py passes it on as a message.
@@ -78,7 +78,7 @@ class Follower:
             return
         self._loop = asyncio.get_running_loop()
         self._is_wanted = asyncio.Event()
-        expiring = asyncio.create_task(self._drop_expired())
+        upkeep = asyncio.create_task(self._keep_up())
         try:
             while True:
                 self._waiting_for_this, self._waiting_for_next = self._waiting_for_next, []
@@ -87,7 +87,7 @@ class Follower:
                 await self._is_wanted.wait()
                 self._is_wanted.clear()
         finally:
-            expiring.cancel()
+            upkeep.cancel()
             self.suspend()
 
     def on_reply(self, reply: bytes | None) -> None:
@@ -102,11 +102,12 @@ class Follower:
         _release(self._waiting_for_this)
         _release(self._waiting_for_next)
 
-    async def _drop_expired(self) -> None:
-        """Free the memory of entries that nobody has asked for again."""
+    async def _keep_up(self) -> None:
+        """Free the memory of expired entries, and probe without a request too, so that an idle process notices a dead Valkey."""
         while True:
-            await asyncio.sleep(EXPIRY_SECONDS)
+            await asyncio.sleep(UPKEEP_SECONDS)
             self._store.drop_expired()
+            self._is_wanted.set()
 
     async def _probe(self, subscription: PubSub, loop: asyncio.AbstractEventLoop) -> str:
         """Return Valkey's marker. Raises TimeoutError after RECONNECT_SECONDS."""
