@@ -102,7 +102,7 @@ def test_post_that_a_failure_left_incomplete_is_not_cached(
     client: Redis, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     owners.is_down = True
-    client.set("like-version:100", 1)
+    client.set("article:like-version:100", 1)
     assert directives(POST, client_of(7)) == (None, False)
     fall_behind(monkeypatch)
     assert directives(POST) == (None, False)

@@ -19,7 +19,7 @@ if tonumber(ARGV[1]) > tonumber(redis.call('GET', KEYS[1]) or 0) then redis.call
 
 
 def key_of(article_id: int | str) -> str:
-    return f"like-version:{article_id}"
+    return f"article:like-version:{article_id}"
 
 
 def note_after_commit(article_id: int, like_version: int) -> None:
