@@ -20,18 +20,20 @@ ROWS = (
     ("One broker", (MANY_PARTITIONS,)),
     ("One broker", (WITHOUT_COMPILER,)),
 )
-# The table and the row of each number in the paragraph below that table. Both languages have them in this order.
+# The table and the row of each number in the rest of that section. Both languages have them in this order.
 PARAGRAPH = (
     ("Pages", "memory of the whole board after use, MB"),
     ("Pages", "memory of the seeded board under Compose, MB"),
     ("The REST API", "a post, per s"),
-    ("The REST API", "writing a post, per s"),
-    ("The REST API", "a post in plain Django, per s"),
-    ("The REST API", "writing a post in plain Django, per s"),
     ("The REST API", "a post in tuned Django, per s"),
+    ("The REST API", "a post in Django with cache_page (stale data), per s"),
+    ("The REST API", "a first read, per s"),
+    ("The REST API", "a first read in tuned Django, per s"),
+    ("The REST API", "a first read in Django with cache_page (stale data), per s"),
+    ("The REST API", "writing a post, per s"),
     ("The REST API", "writing a post in tuned Django, per s"),
 )
-SECTION = re.compile(r"(?m)^## (?:Performance|성능)\n(?:.*\n)*?\|[-:|]+\n(?P<rows>(?:\|.*\n)+)(?P<paragraph>\n(?:.+\n)+)")
+SECTION = re.compile(r"(?m)^## (?:Performance|성능)\n(?:.*\n)*?\|[-:|]+\n(?P<rows>(?:\|.*\n)+)(?P<paragraph>(?:(?!## ).*\n)+)")
 NUMBER = re.compile(r"\d+(?:,\d{3})*(?:\.\d+)?")
 Tables = Mapping[str, Sequence[Sequence[str]]]
 

@@ -75,8 +75,13 @@ PAGES = [
     for view, case in (("the first view", "at the first view"), ("a later view", "alone"))
 ]
 REST_API = [
-    Line(f"{label} (per s)", HIGHER, "The REST API", [f"{name}, per s"], f"{name} in plain Django, per s")
-    for label, name in (("Reading a post", "a post"), ("Listing 20", "a list of 20"), ("Writing a post", "writing a post"))
+    Line(f"{label} (per s)", HIGHER, "The REST API", [f"{name}, per s"], f"{name} in tuned Django, per s")
+    for label, name in (
+        ("Reading a post again", "a post"),
+        ("Reading a post for the first time", "a first read"),
+        ("Listing 20", "a list of 20"),
+        ("Writing a post", "writing a post"),
+    )
 ]
 CATCHING_UP = [
     Line(f"Events per CPU second, beside {peer}", HIGHER, "The event pipeline", [JOB.format("its worker")], JOB.format(peer))
@@ -101,7 +106,7 @@ SECTIONS: dict[str, tuple[str | None, list[Line]]] = {
     "Three brokers": (THEIRS, THREE_BROKERS),
     "One broker": (THEIRS, ONE_BROKER),
     "Celery": ("Valkey", CELERY),
-    "The REST API": ("plain Django", REST_API),
+    "The REST API": ("tuned Django", REST_API),
     "Catching up": ("the peer", CATCHING_UP),
     "A post's page": ("django-machina", PAGES),
     "The whole board": (None, WHOLE_BOARD),

@@ -121,10 +121,11 @@ def test_new_results_change_the_tables_of_both_readmes(real_manual: Manual) -> N
     [
         ("Pages", "memory of the whole board after use, MB", "98,000 MB of memory", "메모리를 98,000MB"),
         ("Pages", "memory of the seeded board under Compose, MB", "98,000 MB under Compose", "Compose에서는 98,000MB"),
-        ("The REST API", "a post, per s", "about 98,000 reads", "글 읽기 98,000건"),
-        ("The REST API", "writing a post, per s", "98,000 writes a second", "글 쓰기 98,000건"),
-        ("The REST API", "a post in plain Django, per s", "settings handles 98,000 reads", "프로젝트는 읽기 98,000건"),
-        ("The REST API", "writing a post in tuned Django, per s", "98,000 writes)", "쓰기 98,000건)"),
+        ("The REST API", "a post, per s", "a repeated read of a post | 98,000 |", "다시 읽기 | 98,000 |"),
+        ("The REST API", "a first read, per s", "first read | 98,000 |", "처음 읽기 | 98,000 |"),
+        ("The REST API", "writing a post, per s", "applied it | 98,000 |", "반영할 때까지) | 98,000 |"),
+        ("The REST API", "a post in Django with cache_page (stale data), per s", "98,000 |\n| a post's", "98,000 |\n| 글을"),
+        ("The REST API", "writing a post in tuned Django, per s", "| 98,000 | |", "| 98,000 | |"),
     ],
 )
 def test_new_result_reaches_its_place_in_the_text_of_both_readmes(
@@ -148,7 +149,7 @@ def test_real_tables_have_exactly_the_rows_that_the_manual_uses() -> None:
         used |= {(line.table, name) for line in lines for name in (*line.metrics, line.peer_metric) if name}
     present = {(title, row[0]) for title in published.PARTS for row in Manual().rows(title)}
     assert used <= present
-    linked_as_a_whole = {"The event pipeline", "Console", "A large board"}
+    linked_as_a_whole = {"The REST API", "The event pipeline", "Console", "A large board"}
     assert [name for title, name in present - used if title not in linked_as_a_whole] == []
 
 
