@@ -6,7 +6,9 @@ Entries do not expire by time here, and the store is active at once after a rest
 import asyncio
 import os
 import signal
+from contextlib import suppress
 from datetime import timedelta
+from types import SimpleNamespace
 from typing import NamedTuple
 
 import pytest
@@ -504,3 +506,20 @@ def test_expired_entries_leave_the_memory_without_any_request(play, monkeypatch)
         assert store.is_active
 
     play(scenario)
+
+
+@pytest.mark.parametrize("start", [follower.run, feed_module._watch_primary], ids=["probes", "sentinel check"])
+def test_a_task_of_the_feed_ends_although_a_command_has_swallowed_its_cancellation(start, monkeypatch):
+    async def swallow_cancellation(*_):
+        asyncio.current_task().cancel()
+        with suppress(asyncio.CancelledError):
+            await asyncio.sleep(0)
+
+    async def is_cancelled():
+        task = asyncio.create_task(start(SimpleNamespace(execute_command=swallow_cancellation)))
+        await asyncio.wait([task], timeout=10)
+        assert task.cancelled()
+
+    monkeypatch.setattr(feed_module, "check_subscription", swallow_cancellation)
+    monkeypatch.setattr(feed_module, "_PRIMARY_CHECK_SECONDS", 0.01)
+    asyncio.run(is_cancelled())

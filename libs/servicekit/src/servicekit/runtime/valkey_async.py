@@ -1,5 +1,6 @@
 """Creates asyncio clients for Valkey from the URL of one server or of its Sentinels, like `servicekit.runtime.valkey`."""
 
+import asyncio
 from contextlib import suppress
 from typing import Any, cast
 
@@ -37,3 +38,13 @@ async def check_subscription(subscription: PubSub) -> None:
         with suppress(MasterNotFoundError):
             if await pool.get_master_address() != (connection.host, connection.port):
                 raise exceptions.ConnectionError("Valkey has a new primary")
+
+
+def raise_if_cancelled() -> None:
+    """Raise CancelledError if the current task was cancelled during a command. Call it after each command of a long-lived task.
+
+    redis-py sends with `asyncio.wait_for`, which in Python 3.11 swallows a cancellation that arrives just as the send ends.
+    """
+    task = asyncio.current_task()
+    if task is not None and task.cancelling():
+        raise asyncio.CancelledError

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection
 from django.conf import settings
 from redis.asyncio.client import PubSub
 from servicekit.runtime.change_feed import EVERYTHING
+from servicekit.runtime.valkey_async import raise_if_cancelled
 
 from board_web.caching.store import Store, store
 
@@ -115,6 +116,7 @@ class Follower:
         timers = loop.call_later(TIMEOUT_SECONDS, self.suspend), loop.call_later(RECONNECT_SECONDS, self._give_up)
         try:
             await subscription.execute_command("EVAL", _PROBE, 1, MARKER_KEY, self._probe_id)
+            raise_if_cancelled()
             return await self._reply
         finally:
             for timer in timers:

@@ -22,7 +22,7 @@ from redis.asyncio.client import PubSub
 from redis.exceptions import RedisError, ResponseError
 from servicekit.runtime import change_feed
 from servicekit.runtime.valkey import SENTINEL_SCHEMES
-from servicekit.runtime.valkey_async import check_subscription, client_for
+from servicekit.runtime.valkey_async import check_subscription, client_for, raise_if_cancelled
 
 from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
 from board_web.live.badges import CHANNEL as BADGE_CHANNEL
@@ -60,6 +60,7 @@ async def _watch_primary(subscription: PubSub) -> None:
     while True:
         await asyncio.sleep(_PRIMARY_CHECK_SECONDS)
         await check_subscription(subscription)
+        raise_if_cancelled()
 
 
 class TooMany(Exception):
