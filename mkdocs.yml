@@ -92,6 +92,7 @@ nav:
           - servicekit.outbox: docs/api/outbox.md
           - servicekit.inbox: docs/api/inbox.md
           - servicekit.consuming: docs/api/consuming.md
+          - servicekit.projections: docs/api/projections.md
           - servicekit.envelope: docs/api/envelope.md
           - board_events: docs/api/events.md
           - tinykraft.testing: docs/api/testing.md

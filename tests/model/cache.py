@@ -15,7 +15,7 @@ from itertools import cycle
 from os.path import commonprefix
 from random import Random
 
-from board_rules.reading._lag import BEHIND_MS
+from board_rules.reading.lag import BEHIND_MS
 from cached_responses import BYPASS, ENTRY_SECONDS, check_headers, is_hit, part_in_feed
 from model.browser import Browser, Connections, Response
 from model.checks import TEXT_KINDS

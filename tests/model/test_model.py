@@ -47,7 +47,7 @@ PLANTED_BUG = "from board_rules.reading.policy import Scope; Scope.readable = la
 PLANTED_CACHE_BUGS = {
     "owners note no change": ("from servicekit.outbox.changes import Changes; Changes.note = lambda *_: None", "edit"),
     "projections name no group": (
-        "from servicekit.consuming._transaction import BufferedTransaction; BufferedTransaction.invalidate = lambda *_: None",
+        "from servicekit.projections.transaction import BufferedTransaction; BufferedTransaction.invalidate = lambda *_: None",
         "edit",
     ),
     "a new policy drops nothing": (

@@ -23,7 +23,7 @@ from servicekit.consuming.positions import Partition
 from servicekit.envelope import Envelope, decode
 from servicekit.outbox import position_table
 from servicekit.outbox.models import RelayLease
-from servicekit.outbox.relay import Relay
+from servicekit.outbox.sending.relay import Relay
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.reading import records
 from servicekit.upkeep.republishing.run import Result, republish

@@ -16,10 +16,10 @@ from peers.valkey import ValkeyServer, valkey
 from redis import Redis
 from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.consuming.positions import Step
-from servicekit.consuming.projecting import configured_projection, live_store
-from servicekit.consuming.reads import Ranking
-from servicekit.consuming.store import ProjectionStore
 from servicekit.envelope import Envelope, encode
+from servicekit.projections.projecting import configured_projection, live_store
+from servicekit.projections.reads import Ranking
+from servicekit.projections.store import ProjectionStore
 from servicekit.runtime.processes import Component
 from tinykraft.testing import BrokerThread
 from waiting import wait_until

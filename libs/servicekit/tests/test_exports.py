@@ -7,7 +7,7 @@ from importlib import import_module
 import pytest
 
 
-@pytest.mark.parametrize("package", ["outbox", "inbox", "consuming", "envelope"])
+@pytest.mark.parametrize("package", ["outbox", "inbox", "consuming", "projections", "envelope"])
 def test_every_listed_name_can_be_imported(package):
     names = {}
     exec(f"from servicekit.{package} import *", names)
@@ -23,6 +23,6 @@ def test_unknown_name_raises_import_error():
 def test_describing_a_projection_needs_no_settings_and_no_kafka_client():
     """Importing the classes with which a service declares a read model must not load Celery, Kafka's client or Django models."""
     program = """import sys, servicekit.inbox, servicekit.outbox
-from servicekit.consuming import Change, DocumentProjection
+from servicekit.projections import Change, DocumentProjection
 print(sorted({"celery", "confluent_kafka", "servicekit.outbox.models"} & sys.modules.keys()))"""
     assert subprocess.check_output([sys.executable, "-c", program], env={}, text=True) == "[]\n"

@@ -8,7 +8,7 @@ import pytest
 from article import services
 from article.api import likers
 from board_rules import like_versions
-from board_rules.reading._lag import BEHIND_MS
+from board_rules.reading.lag import BEHIND_MS
 from django.test import Client
 from peers.valkey import valkey
 from reading_suite import closing_new_clients

@@ -22,7 +22,7 @@ from django.db import connection
 from repeats import either_database, soak_after
 from service_suite import Database, ServiceProcess, bearer, server_that_takes_tokens
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.relay import Relay
+from servicekit.outbox.sending.relay import Relay
 from servicekit.rest.identity import Caller
 from servicekit.runtime import crash_points
 from tinykraft.testing import BrokerProcess

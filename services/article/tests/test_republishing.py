@@ -370,7 +370,7 @@ def test_a_bulk_run_needs_no_metadata_after_its_first_batch(stores: Stores, monk
             super().produce(*args, headers=headers, on_delivery=on_delivery)
 
     monkeypatch.setattr(run, "make_producer", lambda: FailingOver({"bootstrap.servers": stores.address}))
-    monkeypatch.setattr("servicekit.outbox.partitioning.CACHE_SECONDS", 0)
+    monkeypatch.setattr("servicekit.outbox.sending.partitioning.CACHE_SECONDS", 0)
     monkeypatch.setattr(bulk, "BATCH_ROWS", 1)
     ids = {write(), write()}
     stores.republish(routine=True, consumed=consumed(stores))

@@ -22,10 +22,11 @@ from repeats import soak_after
 from servicekit.consuming.log_ends import log_ranges, reader
 from servicekit.consuming.topics import Topics
 from servicekit.ids.generator import EPOCH_MS
-from servicekit.outbox import partitioning, refusals
+from servicekit.outbox import refusals
 from servicekit.outbox.models import OutboxEvent, RelayLease
 from servicekit.outbox.partition_history import Period, partition_of
-from servicekit.outbox.relay import Relay
+from servicekit.outbox.sending import partitioning
+from servicekit.outbox.sending.relay import Relay
 from servicekit.upkeep.republishing.reading import records
 from tinykraft.testing import BrokerThread
 from waiting import wait_until

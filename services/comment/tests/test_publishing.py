@@ -17,7 +17,7 @@ from board_topics import by_key, create_topics, read_topic, without_repetition
 from repeats import either_database
 from service_suite import Database, ServiceProcess, bearer, server_that_takes_tokens
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.relay import Relay
+from servicekit.outbox.sending.relay import Relay
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 

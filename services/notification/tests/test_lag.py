@@ -7,7 +7,7 @@ from board_events.topics import PARTITIONS, TOPICS
 from notification._freshness import Freshness
 from notification.badge_updater import BadgeUpdater
 from servicekit.consuming.positions import Progress
-from servicekit.consuming.reads import now_ms
+from servicekit.projections.reads import now_ms
 
 MINJI, JUN = 1, 2
 AT_END = {(topic, number): Progress(7, 7, is_at_end=True) for topic in TOPICS for number in range(PARTITIONS)}
@@ -38,7 +38,7 @@ def test_texts_are_confirmed_while_one_partition_is_blocked(board: Any, monkeypa
     def get(url: str, ids: str) -> dict[str, Any]:
         return {"items": [states[key] | {"id": key} for key in ids.split(",") if key in states]}
 
-    monkeypatch.setattr("board_rules.reading._lag._neighbours.get", get)
+    monkeypatch.setattr("board_rules.reading.lag._neighbours.get", get)
     report(AT_END | {("comment-topic", 0): Progress(7, 8, is_at_end=False)})
     lines = [(line["article_id"], line["title"], line["excerpt"]) for line in board.lines(MINJI)]
     assert lines == [(hidden, "", ""), (emptied, "-", "댓글"), (kept, "제목", "댓글")]  # The first is the decision.

@@ -13,7 +13,7 @@ from event_histories import History
 from openapi_suite import served
 from popular import selectors
 from popular.urls import urlpatterns
-from servicekit.consuming.projecting import configured_projection
+from servicekit.projections.projecting import configured_projection
 
 WEIGHTS = {"like": 3, "comment": 2, "view": 1}
 

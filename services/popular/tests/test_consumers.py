@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from popular import consumers
 from popular.projection import SHAPE
 from reading_suite import Feed, contents, ranked
-from servicekit.consuming.projecting import configured_projection
-from servicekit.consuming.runner import make_consumer
+from servicekit.projections.projecting import configured_projection
+from servicekit.projections.worker import make_consumer
 
 
 def test_event_updates_the_document_the_index_and_the_offset(client, feed, store) -> None:

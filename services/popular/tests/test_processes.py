@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient
 from event_histories import History
 from reading_suite import ranked, taken
 from service_suite import ServiceProcess
-from servicekit.consuming.projecting import configured_projection
+from servicekit.projections.projecting import configured_projection
 from waiting import wait_until
 
 pytestmark = pytest.mark.ci

@@ -10,7 +10,7 @@ from django.core.management import CommandError, call_command
 from event_histories import BEGIN, History
 from popular.projection import SHAPE
 from reading_suite import consuming, contents, ranked, wait_until_taken
-from servicekit.consuming.runner import make_consumer
+from servicekit.projections.worker import make_consumer
 
 
 @pytest.mark.ci
@@ -47,7 +47,7 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
 
 @pytest.mark.ci
 def test_rebuild_without_a_broker_fails_and_keeps_the_live_projection(client, feed, monkeypatch, settings) -> None:
-    from servicekit.consuming import rebuild
+    from servicekit.projections import rebuild
 
     monkeypatch.setattr(rebuild, "TIMEOUT_SECONDS", 1.0)
     feed.deliver(History("100").create())

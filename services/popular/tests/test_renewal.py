@@ -9,7 +9,7 @@ from event_histories import History
 from popular import selectors
 from reading_suite import consuming
 from redis import Redis
-from servicekit.consuming.rebuild import make_renewal
+from servicekit.projections.rebuild import make_renewal
 from waiting import wait_until
 
 # An article's document in the oldest format. Counts are [version, count] by day, and the writer's id is missing.

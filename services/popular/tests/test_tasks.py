@@ -24,7 +24,7 @@ from popular.upkeep.comparison import Rules
 from reading_suite import Feed, contents
 from redis import ConnectionError as RedisConnectionError
 from redis import Redis
-from servicekit.consuming import comparing
+from servicekit.projections import comparing
 
 LIVE = f"popular:{SHAPE}.1"
 SEOUL = ZoneInfo("Asia/Seoul")

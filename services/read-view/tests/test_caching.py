@@ -3,7 +3,7 @@
 from typing import Any
 
 import pytest
-from board_rules.reading import _lag
+from board_rules.reading import lag
 from django.test import Client
 from event_histories import History
 from fake_owners import FakeOwners
@@ -14,8 +14,8 @@ from read_view.projection import SHAPE
 from reading_suite import Feed
 from redis import Redis
 from service_suite import client_of
-from servicekit.consuming import reads
-from servicekit.outbox._watermarks import Watermarks
+from servicekit.outbox.watermarks import Watermarks
+from servicekit.projections import reads
 from servicekit.rest.caching import CONTROL, EPOCH, GROUPS
 from servicekit.runtime import change_feed
 
@@ -118,7 +118,7 @@ def test_post_of_an_older_releases_projection_has_no_epoch(client: Redis) -> Non
 def test_epoch_changes_with_the_scope_and_the_eviction_and_reveals_neither(
     reading: Reading, client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_lag, "_watermarks", Watermarks())
+    monkeypatch.setattr(lag, "_watermarks", Watermarks())
     Watermarks().store("article", reads.now_ms() / 1000)
     epochs = [Client().get(POST)[EPOCH]]
     assert Client().get(POST)[EPOCH] == epochs[0]

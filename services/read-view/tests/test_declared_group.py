@@ -6,7 +6,7 @@ from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC
 from django.core.checks import run_checks
 from read_view.consumers import PROJECTION, group
 from servicekit.checks import TAG
-from servicekit.consuming.runner import make_consumer
+from servicekit.projections.worker import make_consumer
 
 
 def test_the_consumer_follows_the_declaration(monkeypatch, settings) -> None:

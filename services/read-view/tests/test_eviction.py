@@ -22,8 +22,8 @@ from read_view import tasks
 from read_view.upkeep import eviction
 from reading_suite import Feed, consuming, ranked, wait_until_taken
 from redis import Redis
-from servicekit.consuming import comparing
-from servicekit.consuming.runner import make_consumer
+from servicekit.projections import comparing
+from servicekit.projections.worker import make_consumer
 from waiting import wait_until
 
 pytestmark = pytest.mark.ci
@@ -34,7 +34,7 @@ LATER = BEGIN + timedelta(days=30)
 def _small_limits(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setattr(eviction, "KEPT_MIN", 5)
     monkeypatch.setattr(eviction, "BATCH", 4)
-    monkeypatch.setattr("servicekit.consuming.eviction.IDLE_CHECK_SECONDS", 0.1)
+    monkeypatch.setattr("servicekit.projections.eviction.IDLE_CHECK_SECONDS", 0.1)
     yield
     client.config_set("maxmemory", "0")
 
@@ -141,7 +141,7 @@ def test_neither_a_repeated_event_nor_a_slow_response_undoes_a_deletion(posts, c
 
 
 def test_while_valkey_stays_full_readers_see_new_writes(posts, client: Redis, owners, monkeypatch) -> None:
-    monkeypatch.setattr("servicekit.consuming.eviction.FULL_SECONDS", 600)
+    monkeypatch.setattr("servicekit.projections.eviction.FULL_SECONDS", 600)
     client.config_set("maxmemory", "1")
     run_evictor()
     new = History("200")

@@ -6,14 +6,14 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
-from board_rules.reading import _lag
+from board_rules.reading import lag
 from django.test import Client
 from event_histories import History, joined
 from fake_owners import FakeOwners
 from private_reading import Reading, reading
 from read_view import results
-from servicekit.consuming import reads
-from servicekit.outbox._watermarks import Watermarks
+from servicekit.outbox.watermarks import Watermarks
+from servicekit.projections import reads
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 
@@ -27,7 +27,7 @@ SetLag = Callable[[int, int | None], None]
 @pytest.fixture
 def set_lag(feed, store, owners: FakeOwners, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> SetLag:
     """Remove three posts without delivering the events. Return a function that sets the consumer's and the relay's lag."""
-    monkeypatch.setattr(_lag, "_watermarks", Watermarks())
+    monkeypatch.setattr(lag, "_watermarks", Watermarks())
     feed.deliver(joined("5", "민지"))
     for article_id in IDS:
         history = History(article_id)
@@ -83,9 +83,9 @@ def test_reading_goes_on_without_the_owner_and_says_so(set_lag: SetLag, owners: 
 def test_owner_that_times_out_is_not_asked_by_every_reader(set_lag: SetLag, monkeypatch: pytest.MonkeyPatch) -> None:
     set_lag(6, 0)
     request = Mock(side_effect=Unavailable("timed out"))
-    monkeypatch.setattr(_lag._neighbours, "get", request)
-    monkeypatch.setattr(_lag, "TIMEOUT_SECONDS", 0)
-    monkeypatch.setattr(_lag, "_breaker", CircuitBreaker(failures_max=2, open_seconds=3600))
+    monkeypatch.setattr(lag._neighbours, "get", request)
+    monkeypatch.setattr(lag, "TIMEOUT_SECONDS", 0)
+    monkeypatch.setattr(lag, "_breaker", CircuitBreaker(failures_max=2, open_seconds=3600))
     assert all(get("articles")["may_be_stale"] for _ in range(5))
     assert request.call_count == 2
 

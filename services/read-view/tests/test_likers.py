@@ -21,12 +21,12 @@ from read_view.projection import SHAPE
 from reading_suite import Feed
 from redis import Redis
 from service_suite import bearer, client_of
-from servicekit.consuming import comparing
-from servicekit.consuming.eviction import EvictingStore
 from servicekit.consuming.positions import Step
-from servicekit.consuming.projecting import configured_projection
-from servicekit.consuming.store import Change, ProjectionStore
 from servicekit.envelope import Envelope
+from servicekit.projections import comparing
+from servicekit.projections.eviction import EvictingStore
+from servicekit.projections.projecting import configured_projection
+from servicekit.projections.store import Change, ProjectionStore
 from servicekit.rest.caching import CONTROL, EPOCH
 from waiting import wait_until
 
@@ -39,7 +39,7 @@ STRANGER = "7009"
 def post(feed: Feed, store: ProjectionStore, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch) -> History:
     """A post without likes, in a projection that has caught up."""
     monkeypatch.setattr(owners_module, "LIKED_SECONDS", 60.0)
-    monkeypatch.setattr("board_rules.reading._lag.BEHIND_MS", 600_000)
+    monkeypatch.setattr("board_rules.reading.lag.BEHIND_MS", 600_000)
     history = History("100")
     feed.deliver(history.create())
     owners.know(history)
@@ -260,7 +260,7 @@ def test_comparison_drops_only_likers_that_disagree_with_the_count_and_loads_non
     post: History, feed: Feed, owners: FakeOwners, client: Redis, requested: list, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(comparing, "PAUSE_SECONDS", 0.0)
-    monkeypatch.setattr("servicekit.consuming._entries.load_all", Mock(side_effect=AssertionError))
+    monkeypatch.setattr("servicekit.projections.entries.load_all", Mock(side_effect=AssertionError))
     feed.deliver(*like_by_all(post))
     tasks.compare()
     assert client_of(1).get("/v1/comparison").json()["problem"] is None

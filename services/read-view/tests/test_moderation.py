@@ -18,9 +18,9 @@ from read_view import projection, tasks
 from read_view.projection import SHAPE, SORTS
 from reading_suite import Feed, contents
 from redis import Redis
-from servicekit.consuming import comparing
-from servicekit.consuming.projecting import configured_projection
-from servicekit.consuming.store import ProjectionStore
+from servicekit.projections import comparing
+from servicekit.projections.projecting import configured_projection
+from servicekit.projections.store import ProjectionStore
 
 LIVE = f"read_view:{SHAPE}.1"
 

@@ -18,8 +18,8 @@ from event_histories import History
 from fake_owners import FakeOwners
 from read_view import owners as owners_module
 from read_view.owners import OwningServices
-from servicekit.consuming.reads import Ranking
 from servicekit.correlation import correlated
+from servicekit.projections.reads import Ranking
 from servicekit.rest import neighbours
 from servicekit.rest.problems import Unavailable
 from waiting import wait_until

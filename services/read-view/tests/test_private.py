@@ -14,8 +14,8 @@ from private_reading import Reading, reading
 from read_view.projection import SORTS
 from reading_suite import Feed
 from service_suite import client_of
-from servicekit.consuming.projecting import configured_projection
-from servicekit.consuming.store import ProjectionStore
+from servicekit.projections.projecting import configured_projection
+from servicekit.projections.store import ProjectionStore
 from servicekit.rest import service_key
 
 __all__ = ["reading"]

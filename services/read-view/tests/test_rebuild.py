@@ -10,7 +10,7 @@ from django.core.management import call_command
 from event_histories import History
 from read_view.projection import SHAPE
 from reading_suite import consuming, contents, wait_until_taken
-from servicekit.consuming.runner import make_consumer
+from servicekit.projections.worker import make_consumer
 
 
 @pytest.mark.ci

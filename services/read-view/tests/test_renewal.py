@@ -13,8 +13,8 @@ from event_histories import History, joined
 from read_view.projection import SHAPE
 from reading_suite import consuming, contents, ranked
 from redis import Redis
-from servicekit.consuming.rebuild import make_renewal
-from servicekit.consuming.runner import make_consumer
+from servicekit.projections.rebuild import make_renewal
+from servicekit.projections.worker import make_consumer
 from waiting import wait_until
 
 CONTENT = (

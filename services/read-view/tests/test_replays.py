@@ -14,7 +14,7 @@ from reading_suite import consuming, taken
 from service_suite import client_of
 from servicekit.consuming import replaying
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.runner import make_consumer
+from servicekit.projections.worker import make_consumer
 from waiting import wait_until
 
 DOCUMENT = f"read_view:{SHAPE}.1:document:article:100"

@@ -22,7 +22,7 @@ from read_view.projection import SHAPE
 from reading_suite import Feed, contents
 from redis import ConnectionError as RedisConnectionError
 from redis import Redis
-from servicekit.consuming import comparing
+from servicekit.projections import comparing
 
 LIVE = f"read_view:{SHAPE}.1"
 

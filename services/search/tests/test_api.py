@@ -121,7 +121,7 @@ def test_lagging_index_returns_only_results_that_the_other_services_confirm(
         known = articles if url.endswith("/v1/articles/states") else comments
         return {"items": [known[key] | {"id": key} for key in ids.split(",") if key in known]}
 
-    monkeypatch.setattr("board_rules.reading._lag._neighbours.get", get)
+    monkeypatch.setattr("board_rules.reading.lag._neighbours.get", get)
     assert index.ask("댓글")["count"] == 9
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.TRUSTED_MS + 1)
     page = index.ask("댓글")
@@ -137,7 +137,7 @@ def test_index_that_is_far_behind_gets_a_503_when_results_cannot_be_confirmed(
         raise Unavailable(url)
 
     article = index.write("서울")
-    monkeypatch.setattr("board_rules.reading._lag._neighbours.get", get)
+    monkeypatch.setattr("board_rules.reading.lag._neighbours.get", get)
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS)
     assert index.found("서울") == [article.article_id]
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS + 1)
@@ -188,8 +188,8 @@ def test_current_index_is_confirmed_as_far_as_possible_while_a_relay_lags(index:
             raise Unavailable(url)
         return {"items": [{"id": kept.article_id, "board_id": "1", "writer_id": "5", "title": "댓글", "content": ""}]}
 
-    monkeypatch.setattr("board_rules.reading._lag._neighbours.get", get)
-    monkeypatch.setattr("board_rules.reading._lag.is_behind", lambda lag_ms, *owners: "comment" in owners)
+    monkeypatch.setattr("board_rules.reading.lag._neighbours.get", get)
+    monkeypatch.setattr("board_rules.reading.lag.is_behind", lambda lag_ms, *owners: "comment" in owners)
     assert index.found("댓글") == [kept.article_id, "1001"]
     assert index.ask("댓글")["may_be_stale"] is True
 

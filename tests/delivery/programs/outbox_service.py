@@ -14,7 +14,7 @@ class RelayThread:
     """Runs a new relay, as a worker does."""
 
     def __init__(self) -> None:
-        from servicekit.outbox.relay import Relay
+        from servicekit.outbox.sending.relay import Relay
 
         self._stop = threading.Event()
         self._thread = threading.Thread(target=Relay().run, args=[self._stop], daemon=True)

@@ -55,7 +55,7 @@ MODULES = (
     "servicekit.runtime.preloading:initialize_openssl",
     *(f"servicekit.{name}" for name in _SERVICEKIT),
     *("board_events.catalog", "board_events.fields", "board_rules.excerpts", "board_rules.masks", "board_rules.mentions"),
-    *("board_rules.reading._lag", "board_rules.reading.lease", "board_rules.reading.routes", "board_rules.text_limits"),
+    *("board_rules.reading.lag", "board_rules.reading.lease", "board_rules.reading.routes", "board_rules.text_limits"),
 )
 # For web's own fork server, which has set up Django and ends after startup. Web's server and worker both need these.
 WEB_MODULES = (

@@ -8,7 +8,7 @@ from django.apps import AppConfig
 from django.utils.functional import classproperty
 
 if TYPE_CHECKING:
-    from servicekit.consuming.projecting import DocumentProjection
+    from servicekit.projections.projecting import DocumentProjection
     from servicekit.runtime.processes import Component
     from servicekit.telemetry.metrics import Source
 
@@ -23,7 +23,7 @@ class ServiceConfig(AppConfig):
     # Factories of the threads that `manage.py worker` runs, such as the outbox relay. One that returns None adds no thread.
     worker_components: "Sequence[Callable[[], Component | None] | str]" = ()
 
-    # The documents in Valkey that the worker builds from Kafka's events. It needs the app `servicekit.consuming`.
+    # The documents in Valkey that the worker builds from Kafka's events. It needs the app `servicekit.projections`.
     projection: "DocumentProjection | None" = None
 
     # A purge erases deleted texts from disk. These functions say whether there is something to erase that no event shows.

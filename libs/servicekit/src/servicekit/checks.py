@@ -51,7 +51,7 @@ def _mistakes(app: AppConfig) -> Iterator[Mistake]:
 def _check_projection(value: object) -> Iterator[Mistake]:
     if value is None:
         return
-    from servicekit.consuming.projecting import DocumentProjection  # noqa: PLC0415 - it imports Valkey's client
+    from servicekit.projections.projecting import DocumentProjection  # noqa: PLC0415 - it imports Valkey's client
 
     if not isinstance(value, DocumentProjection):
         yield Mistake(WRONG_TYPE, f"`projection` is {value!r}.", "Import a DocumentProjection, and assign the object itself.")

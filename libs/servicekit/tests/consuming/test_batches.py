@@ -23,11 +23,11 @@ from servicekit.consuming.assignment import Assignment
 from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.failures import FailedRecords
 from servicekit.consuming.progress import ReadingProgress
-from servicekit.consuming.projecting import DocumentProjection, Projecting
 from servicekit.consuming.retries import Retries, RetryPolicy
-from servicekit.consuming.store import Change, ProjectionStore, connect
 from servicekit.correlation import current_id
 from servicekit.envelope import encode
+from servicekit.projections.projecting import DocumentProjection, Projecting
+from servicekit.projections.store import Change, ProjectionStore, connect
 from servicekit.runtime import crash_points
 from servicekit.telemetry import metrics
 from waiting import wait_until

@@ -4,9 +4,10 @@ from typing import TypedDict
 
 import pytest
 from django.core.exceptions import ImproperlyConfigured
-from servicekit.consuming import ConsumerGroup, live_store
+from servicekit.consuming import ConsumerGroup
 from servicekit.envelope import EventType
 from servicekit.inbox import InboxGroup
+from servicekit.projections import live_store
 
 
 class Order(TypedDict):

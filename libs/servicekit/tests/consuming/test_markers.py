@@ -8,10 +8,11 @@ from contextlib import closing
 
 import pytest
 from event_histories import posts
-from servicekit.consuming.log_ends import is_read, reader
-from servicekit.consuming.rebuild import rebuild
+from servicekit.consuming.log_ends import reader
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import encode
+from servicekit.projections.rebuild import rebuild
+from servicekit.projections.worker import is_read
 from servicekit.upkeep.republishing.reading import records
 from transacting import Transacting
 from waiting import wait_until

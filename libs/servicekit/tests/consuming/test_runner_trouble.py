@@ -20,8 +20,8 @@ from servicekit.consuming.group_protocol import CLASSIC_SESSION_TIMEOUT_MS
 from servicekit.consuming.positions import PositionMoved, Step
 from servicekit.consuming.progress import CHECK_SECONDS
 from servicekit.consuming.runner import GroupConsumer
-from servicekit.consuming.store import Change
 from servicekit.envelope import Envelope, encode
+from servicekit.projections.store import Change
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 

@@ -70,7 +70,7 @@ def test_each_part_reports_its_own_health_and_sigterm_ends_all():
 
 @pytest.mark.parametrize(
     ("part", "owner", "method"),
-    [("worker", "servicekit.outbox.relay:Relay", "run"), ("jobs", "servicekit.tasks.jobs:JobWorker", "_connect")],
+    [("worker", "servicekit.outbox.sending.relay:Relay", "run"), ("jobs", "servicekit.tasks.jobs:JobWorker", "_connect")],
 )
 def test_failing_part_ends_the_process_with_status_1(part, owner, method):
     (server,) = free_ports(1)

@@ -28,17 +28,18 @@ from django.utils import timezone
 from fake_broker import FakeBroker
 from service_suite import Database
 from servicekit.db import pruning
-from servicekit.outbox import backlog, databases, position_table, relays, tasks
-from servicekit.outbox import relay as module
+from servicekit.outbox import backlog, databases, position_table, tasks
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
-from servicekit.outbox.relay import Relay
+from servicekit.outbox.sending import relay as module
+from servicekit.outbox.sending import relays
+from servicekit.outbox.sending.relay import Relay
 from servicekit.tasks import jobs
 from waiting import wait_until
 
+from .sending.test_relay import running
 from .test_refusals import drain, outbox
-from .test_relay import running
 
 Copy = Callable[[str], None]
 request_state = threading.local()

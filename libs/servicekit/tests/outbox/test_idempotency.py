@@ -16,10 +16,10 @@ from django.utils import timezone
 from fake_broker import FakeBroker
 from rest_framework.request import Request
 from servicekit.db import pruning
-from servicekit.outbox import relay, relay_rows
 from servicekit.outbox.idempotency import claim, key_of
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
+from servicekit.outbox.sending import relay, relay_rows
 from servicekit.rest.problems import BadInput
 from servicekit.upkeep.erasing.outbox import forget
 

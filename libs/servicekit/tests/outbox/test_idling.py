@@ -16,13 +16,14 @@ import pytest
 from django.db import transaction
 from fake_broker import FakeBroker
 from peers.valkey import valkey
-from servicekit.outbox import idling, relay, relay_pacing, waking
+from servicekit.outbox import idling, waking
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.sending import relay, relay_pacing
 from servicekit.rest import revocations
 from waiting import wait_until
 
-from .test_relay import running
+from .sending.test_relay import running
 
 # A program that prints the user ids 7 and 8, each as soon as it learns that the user's tokens are revoked. It polls only every
 # 1000 s, so it must learn that through its subscription.

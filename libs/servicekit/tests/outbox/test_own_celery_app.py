@@ -24,10 +24,11 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 from fake_broker import FakeBroker
 from kombu.utils import json as kombu_json
-from servicekit.outbox import celery_apps, relay_rows, task_messages, task_sender
-from servicekit.outbox import relay as module
+from servicekit.outbox import celery_apps, task_messages
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.relay import Relay
+from servicekit.outbox.sending import relay as module
+from servicekit.outbox.sending import relay_rows, task_sender
+from servicekit.outbox.sending.relay import Relay
 from servicekit.outbox.tasks import QUEUE, enqueue
 from servicekit.telemetry import tracing
 from waiting import wait_until

@@ -24,7 +24,7 @@ from servicekit.outbox import publishing
 from servicekit.outbox.changes import Changes
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, now, publish, unit_of_work
-from servicekit.outbox.relay import Relay
+from servicekit.outbox.sending.relay import Relay
 
 pytestmark = pytest.mark.usefixtures("database")
 TIME = datetime(2026, 3, 1, 9, 0, 0, 123_000, tzinfo=UTC)

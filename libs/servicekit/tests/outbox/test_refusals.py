@@ -20,12 +20,13 @@ from django.utils import timezone
 from fake_broker import FakeBroker
 from rest_framework.test import APIRequestFactory
 from servicekit.envelope import BadEvent
-from servicekit.outbox import failing_topics, refusals, relay_rows, tasks
-from servicekit.outbox import relay as module
+from servicekit.outbox import refusals, tasks
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, publish
-from servicekit.outbox.relay import Relay
 from servicekit.outbox.report_api import OutboxView
+from servicekit.outbox.sending import failing_topics, relay_rows, selection
+from servicekit.outbox.sending import relay as module
+from servicekit.outbox.sending.relay import Relay
 from servicekit.tasks import jobs
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
@@ -266,10 +267,10 @@ def test_a_topic_that_keeps_failing_is_refused_unless_the_whole_cluster_is_down(
 def test_a_clock_that_is_set_back_does_not_postpone_a_retry(monkeypatch: pytest.MonkeyPatch) -> None:
     row = OutboxEvent.objects.get(id=write("a1"))
     refusals.mark({row: "INVALID_RECORD"})
-    assert refusals.sendable(limit=10) == []
+    assert selection.sendable(limit=10) == []
     earlier = timezone.now() - timedelta(hours=1)
     monkeypatch.setattr(timezone, "now", lambda: earlier)
-    assert refusals.sendable(limit=10) == [row]
+    assert selection.sendable(limit=10) == [row]
 
 
 @on_sqlite

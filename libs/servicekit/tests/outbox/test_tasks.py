@@ -18,8 +18,8 @@ from kombu.exceptions import OperationalError
 from servicekit.outbox import tasks
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now
-from servicekit.outbox.relay import Relay
-from servicekit.outbox.relay_tasks import RelayTasks
+from servicekit.outbox.sending.relay import Relay
+from servicekit.outbox.sending.relay_tasks import RelayTasks
 from servicekit.tasks import jobs
 
 pytestmark = pytest.mark.usefixtures("database")
@@ -87,7 +87,7 @@ def test_a_task_that_always_fails_holds_back_no_later_task(monkeypatch: pytest.M
 
 
 def test_tasks_are_sent_while_an_event_waits_for_its_broker(sent: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("servicekit.outbox.relay_pacing.POLL_SECONDS", 0)
+    monkeypatch.setattr("servicekit.outbox.sending.relay_pacing.POLL_SECONDS", 0)
     producer, names = FakeBroker().make_producer(), ["first", "second"]
     acknowledge, waiting = producer.poll, OutboxEvent.objects.filter(topic=tasks.QUEUE, sent_at__isnull=True)
 

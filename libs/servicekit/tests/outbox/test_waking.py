@@ -16,9 +16,10 @@ import pytest
 from django.db import transaction
 from fake_broker import FakeBroker
 from peers.valkey import ValkeyServer, valkey
-from servicekit.outbox import relay_pacing, waking
+from servicekit.outbox import waking
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.relay import Relay
+from servicekit.outbox.sending import relay_pacing
+from servicekit.outbox.sending.relay import Relay
 from servicekit.outbox.waking import WakeupListener, wake_relay
 from waiting import wait_until
 

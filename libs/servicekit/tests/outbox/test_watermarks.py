@@ -5,14 +5,14 @@ from unittest.mock import Mock
 
 import pytest
 from redis import RedisError
-from servicekit.outbox import _watermarks
+from servicekit.outbox import watermarks
 
 
 def test_outage_of_valkey_counts_as_lag_and_delays_only_the_first_call(monkeypatch: pytest.MonkeyPatch) -> None:
     command = Mock(side_effect=RedisError("timed out"))
-    monkeypatch.setattr(_watermarks, "_client", lambda *_: Mock(execute_command=command))
-    monkeypatch.setattr(_watermarks, "QUIET_SECONDS", 3600)
-    watermarks = _watermarks.Watermarks()
-    watermarks.store("article", time.time())
-    assert not watermarks.is_recent("article", 3600)
+    monkeypatch.setattr(watermarks, "_client", lambda *_: Mock(execute_command=command))
+    monkeypatch.setattr(watermarks, "QUIET_SECONDS", 3600)
+    marks = watermarks.Watermarks()
+    marks.store("article", time.time())
+    assert not marks.is_recent("article", 3600)
     assert command.call_count == 1

@@ -13,7 +13,7 @@ import pytest
 from django.core.exceptions import ImproperlyConfigured
 from servicekit.consuming.log_ends import log_ranges, reader
 from servicekit.consuming.topics import Topics
-from servicekit.outbox.relay import make_producer
+from servicekit.outbox.sending.relay import make_producer
 from servicekit.runtime.kafka_access import KafkaAccess
 from servicekit.runtime.processes import access_to
 from servicekit.runtime.project import bootstrap_servers

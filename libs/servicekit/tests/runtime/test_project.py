@@ -18,7 +18,7 @@ from servicekit.consuming.log_ends import reader
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.inbox.handling import Inbox
 from servicekit.outbox import waking
-from servicekit.outbox.relay import make_producer
+from servicekit.outbox.sending.relay import make_producer
 from servicekit.runtime.project import (
     bootstrap_servers,
     consumer_stall_seconds,

@@ -3,7 +3,7 @@
 from typing import Any
 
 from board_rules.excerpts import excerpt
-from board_rules.reading._lag import States, current_articles, current_comments
+from board_rules.reading.lag import States, current_articles, current_comments
 from servicekit.rest.problems import Unavailable
 
 from notification.models import OF_STAFF, Kind

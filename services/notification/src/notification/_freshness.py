@@ -6,10 +6,10 @@ The heartbeat of `badges` is too coarse for that: it outlives a frozen worker, a
 from collections.abc import Mapping
 
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS
-from board_rules.reading import _lag
+from board_rules.reading import lag
 from redis import RedisError
 from servicekit.consuming.positions import Partition
-from servicekit.consuming.reads import now_ms
+from servicekit.projections.reads import now_ms
 
 from notification import badges
 
@@ -35,9 +35,9 @@ class Freshness:
 
     def is_behind(self) -> bool:
         """Whether a consumer or the relay of a text's owner lags, or is not known to be current."""
-        if self._lag_ms() > _lag.BEHIND_MS:
+        if self._lag_ms() > lag.BEHIND_MS:
             self._caught_up_ms = _oldest_end_ms()
-        return _lag.is_behind(self._lag_ms(), _lag.ARTICLE_SERVICE, _lag.COMMENT_SERVICE)
+        return lag.is_behind(self._lag_ms(), lag.ARTICLE_SERVICE, lag.COMMENT_SERVICE)
 
     def _lag_ms(self) -> int:
         # `abs` keeps a clock that was set back from making the consumers look current.

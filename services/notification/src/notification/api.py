@@ -9,7 +9,7 @@ An entry groups ("folds") the notifications of one kind about one article. The r
 from collections.abc import Sequence
 from typing import Any
 
-from board_rules.reading._lag import may_be_stale_field
+from board_rules.reading.lag import may_be_stale_field
 from board_rules.reading.routes import scope_of
 from django.db.models import Q
 from drf_spectacular.utils import extend_schema

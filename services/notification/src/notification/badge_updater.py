@@ -18,9 +18,9 @@ from board_rules.reading.policy import MEMBERS
 from django.db import Error, connection
 from redis import RedisError
 from servicekit.consuming.positions import Partition, Progress
-from servicekit.consuming.reads import now_ms
 from servicekit.db.pruning import Pruning
 from servicekit.inbox.positions import progressed
+from servicekit.projections.reads import now_ms
 from servicekit.rest.problems import Unavailable
 
 from notification import badges

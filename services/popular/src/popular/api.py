@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from board_rules.reading._lag import ARTICLE_SERVICE, may_be_stale_field
+from board_rules.reading.lag import ARTICLE_SERVICE, may_be_stale_field
 from board_rules.reading.routes import scope_of
 from django.conf import settings
 from drf_spectacular.types import OpenApiTypes

@@ -8,8 +8,9 @@ An event can arrive twice or late, so it carries a total and a version, and each
 from board_events import article, comment
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC
 from django.conf import settings
-from servicekit.consuming import ConsumerGroup, DocumentProjection
+from servicekit.consuming import ConsumerGroup
 from servicekit.envelope import Envelope
+from servicekit.projections import DocumentProjection
 
 from popular import people, scoring
 from popular.documents import Document

@@ -13,9 +13,9 @@ from zoneinfo import ZoneInfo
 
 from board_events import article
 from django.conf import settings
-from servicekit.consuming import Change
 from servicekit.envelope import Envelope
 from servicekit.ids import is_imported, made_at
+from servicekit.projections import Change
 
 from popular import scoring
 from popular.documents import Content, CountedPart, DailyCount, Document, Total, current_of, days_of, newest, with_days

@@ -7,12 +7,12 @@ from datetime import UTC, date, datetime, timedelta
 from functools import cache
 from typing import Any, NamedTuple
 
-from board_rules.reading._lag import ARTICLE_SERVICE, current_articles, is_behind
+from board_rules.reading.lag import ARTICLE_SERVICE, current_articles, is_behind
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.consuming.positions import DependencyDown, Partition
-from servicekit.consuming.projecting import configured_projection, live_store
-from servicekit.consuming.reads import Ranking
-from servicekit.consuming.store import ProjectionStore
+from servicekit.projections.projecting import configured_projection, live_store
+from servicekit.projections.reads import Ranking
+from servicekit.projections.store import ProjectionStore
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
 from popular import projection, scoring

@@ -5,7 +5,7 @@ from servicekit.settings import *
 
 SERVICE = "popular"
 WSGI_APPLICATION = "popular.wsgi.application"
-INSTALLED_APPS = [*COMMON_APPS, "servicekit.consuming", "popular"]
+INSTALLED_APPS = [*COMMON_APPS, "servicekit.projections", "popular"]
 GROUP = "popular"  # The Kafka consumer group. Its handlers are in consumers.py.
 JOBS = {  # The periodic tasks, each with its interval in seconds.
     "popular.tasks.compare": environment.whole_number("BOARD_COMPARE_SECONDS", 600, smallest=1, largest=86_400),

@@ -5,11 +5,11 @@ from functools import partial
 
 from celery import shared_task
 from django.conf import settings
-from servicekit.consuming.comparing import Comparison, OwnerEndpoint
-from servicekit.consuming.log_ends import is_read
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.projecting import configured_projection, live_store
-from servicekit.consuming.store import Change
+from servicekit.projections.comparing import Comparison, OwnerEndpoint
+from servicekit.projections.projecting import configured_projection, live_store
+from servicekit.projections.store import Change
+from servicekit.projections.worker import is_read
 from servicekit.rest.neighbours import Neighbours
 
 from popular import projection

@@ -3,7 +3,7 @@
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 from servicekit.consuming.replay_api import ReplaysView
-from servicekit.consuming.report_api import ComparisonView
+from servicekit.projections.report_api import ComparisonView
 
 from popular import api
 

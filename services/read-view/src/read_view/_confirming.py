@@ -5,7 +5,7 @@ Nothing is written to the projection, so new articles, counts and the order of a
 
 from typing import Any
 
-from board_rules.reading._lag import States, current_articles
+from board_rules.reading.lag import States, current_articles
 from board_rules.reading.policy import Scope
 from servicekit.rest.problems import Unavailable
 

@@ -13,7 +13,7 @@ from typing import cast
 
 from django.conf import settings
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.store import Change, ProjectionStore
+from servicekit.projections.store import Change, ProjectionStore
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.circuit_breaker import CircuitBreaker

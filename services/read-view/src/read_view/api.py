@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Any, TypeVar
 
 import msgspec
-from board_rules.reading._lag import may_be_stale_field
+from board_rules.reading.lag import may_be_stale_field
 from board_rules.reading.routes import credentials_of, scope_of
 from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema

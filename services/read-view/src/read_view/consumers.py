@@ -8,8 +8,9 @@ An event can arrive twice or late, so `take` and the functions that are named af
 from board_events import article, comment, user
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, USER_TOPIC
 from django.conf import settings
-from servicekit.consuming import ConsumerGroup, DocumentProjection
+from servicekit.consuming import ConsumerGroup
 from servicekit.envelope import Envelope
+from servicekit.projections import DocumentProjection
 
 from read_view import likers
 from read_view.documents import Account, Content, Document

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from typing import Any, Final, TypedDict, cast
 
 from board_events import article
-from servicekit.consuming.reads import Found
 from servicekit.envelope import Envelope
+from servicekit.projections.reads import Found
 
 from read_view.documents import Counter, Document
 

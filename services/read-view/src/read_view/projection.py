@@ -14,10 +14,10 @@ from typing import Any, Final, cast, final
 from board_events.article import Moderated, Written
 from board_events.fields import OPTIONAL_POST_TEXTS, POST_ATTRIBUTES, POST_HEADINGS, Post, PostSummary, post_attributes
 from board_rules.excerpts import excerpt, first_picture
-from servicekit.consuming import Change
-from servicekit.consuming.comparing import OwnerResponses
 from servicekit.envelope import format_time
 from servicekit.ids import is_imported
+from servicekit.projections import Change
+from servicekit.projections.comparing import OwnerResponses
 
 from read_view import likers
 from read_view.documents import Content, Counter, Document, Moderation, Part, PartName, Text, Writer

@@ -11,12 +11,12 @@ from enum import Enum
 from functools import cache
 from typing import Any, Self, TypeGuard
 
-from board_rules.reading._lag import ARTICLE_SERVICE, is_behind
+from board_rules.reading.lag import ARTICLE_SERVICE, is_behind
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.projecting import configured_projection, live_store
-from servicekit.consuming.reads import Found, Ranking, ReadResult, Reference
-from servicekit.consuming.store import ProjectionStore
+from servicekit.projections.projecting import configured_projection, live_store
+from servicekit.projections.reads import Found, Ranking, ReadResult, Reference
+from servicekit.projections.store import ProjectionStore
 from servicekit.rest.fields import ID
 from servicekit.rest.problems import Unavailable
 

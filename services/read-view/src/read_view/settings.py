@@ -5,7 +5,7 @@ from servicekit.settings import *
 
 SERVICE = "read_view"
 WSGI_APPLICATION = "read_view.wsgi.application"
-INSTALLED_APPS = [*COMMON_APPS, "servicekit.consuming", "read_view"]
+INSTALLED_APPS = [*COMMON_APPS, "servicekit.projections", "read_view"]
 GROUP = "read-view"  # The Kafka consumer group. Its handlers are in consumers.py.
 # The periodic Celery tasks, each with its interval in seconds.
 JOBS = {

@@ -7,7 +7,7 @@ against its sources, and "replays" processes a failed Kafka record again.
 from board_rules.reading.routes import Rule, declare
 from django.urls import path, register_converter
 from servicekit.consuming.replay_api import ReplaysView
-from servicekit.consuming.report_api import ComparisonView
+from servicekit.projections.report_api import ComparisonView
 from servicekit.rest.fields import IdConverter
 
 from read_view import api

@@ -8,7 +8,7 @@ import re
 from datetime import datetime
 from typing import Any
 
-from board_rules.reading._lag import may_be_stale_field
+from board_rules.reading.lag import may_be_stale_field
 from board_rules.reading.routes import scope_of
 from django.core.exceptions import PermissionDenied
 from drf_spectacular.drainage import set_override

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from board_events.fields import comment_texts, poll_text, post_texts
-from board_rules.reading._lag import current_articles, current_comments
+from board_rules.reading.lag import current_articles, current_comments
 
 from search.entries import ARTICLE, Entry
 

@@ -11,11 +11,12 @@ from contextlib import contextmanager
 from django.conf import settings
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.consuming.positions import Progress, Step
-from servicekit.consuming.rebuild import WAIT_SECONDS, Filling, RebuildFailed, Rebuilt, require_complete
+from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
 from servicekit.consuming.runner import BATCH
 from servicekit.consuming.topics import Topics
 from servicekit.envelope import NewerVersion
 from servicekit.inbox.outages import guarded
+from servicekit.projections.rebuild import WAIT_SECONDS
 
 from search.indexing import Indexing
 from search.positions import IndexPositions, now_ms

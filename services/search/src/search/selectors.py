@@ -13,7 +13,7 @@ from datetime import datetime
 from functools import partial
 from itertools import islice
 
-from board_rules.reading import _lag
+from board_rules.reading import lag
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.rest.problems import Unavailable
 
@@ -29,7 +29,7 @@ from search.tables import LIVE
 # The consumer reports about once a second that it has no lag. After this long without a report, results are confirmed.
 TRUSTED_MS = 1500
 # From this age on, the index is reported as behind, and a search fails if its results cannot be confirmed.
-BEHIND_MS = _lag.BEHIND_MS
+BEHIND_MS = lag.BEHIND_MS
 RELEVANCE, NEWEST = SORTS = ("relevance", "newest")
 BUILDING, BEHIND, CURRENT = STATES = ("building", "behind", "current")
 
@@ -126,7 +126,7 @@ def _match(
 def _is_trusted(freshness: Freshness) -> bool:
     if freshness.age_ms is None or freshness.age_ms > TRUSTED_MS:
         return False
-    return not _lag.is_behind(freshness.age_ms, _lag.ARTICLE_SERVICE, _lag.COMMENT_SERVICE)
+    return not lag.is_behind(freshness.age_ms, lag.ARTICLE_SERVICE, lag.COMMENT_SERVICE)
 
 
 def _hits(entries: Sequence[Entry], headings: owners.Headings, phrases: Sequence[queries.Phrase]) -> list[Hit]:

@@ -25,8 +25,8 @@ from board_web.live.feed import Feed
 from django.http import HttpResponse, HttpResponseNotModified
 from peers.valkey import sentinel, valkey
 from redis import Redis
-from servicekit.consuming.store import Change, ProjectionStore
 from servicekit.outbox.changes import Changes
+from servicekit.projections.store import Change, ProjectionStore
 from servicekit.rest import identity, revocations
 from servicekit.rest.caching import cacheable
 from servicekit.rest.serving.asgi import response_start

@@ -12,7 +12,7 @@ from rest_framework.request import Request
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.server import WEB_THREADS
 
-from board_rules.reading._lag import fetch_states
+from board_rules.reading.lag import fetch_states
 from board_rules.reading.routes import credentials_of
 
 

@@ -169,7 +169,7 @@ DRILLS = (
             "Even the likes of one post were out of order. That happens when the number of partitions has changed meanwhile, or "
             "when the producer has sent them in another order.",
         ),
-        code="libs/servicekit/src/servicekit/outbox/relay.py:Relay.drain_once",
+        code="libs/servicekit/src/servicekit/outbox/sending/relay.py:Relay.drain_once",
         kafka=(
             CREATE,
             f'for n in 1 2 3 4 5; do echo "a:like $n"; echo "b:like $n"; done | {WITH_KEYS}',

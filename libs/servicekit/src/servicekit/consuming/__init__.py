@@ -2,7 +2,7 @@
 
 An event's effect and the position (the next offset to read) are written in one transaction. So the store, and not Kafka's
 committed offset, says where reading continues. A `ConsumerGroup` collects the handlers. For JSON documents in Valkey, give them
-to a `DocumentProjection`. For a store of your own, implement `Projection` and `Positions`, and run a `GroupConsumer`.
+to `servicekit.projections`. For a store of your own, implement `Projection` and `Positions`, and run a `GroupConsumer`.
 For rows of Django models, use `servicekit.inbox`.
 
 To follow an event through the code, read the modules `positions`, `runner`, `projecting` and `store` in this order.
@@ -38,21 +38,27 @@ __all__ = [
 if TYPE_CHECKING:
     from servicekit.consuming.groups import ConsumerGroup
     from servicekit.consuming.positions import DependencyDown, PositionMoved, Positions, Projection, Step
-    from servicekit.consuming.projecting import DocumentProjection, live_store
-    from servicekit.consuming.reads import Found, Ranking, ReadResult, Reference
     from servicekit.consuming.rebuild import Rebuild, RebuildFailed, Rebuilt
     from servicekit.consuming.retries import RetryLater, RetryPolicy
     from servicekit.consuming.runner import GroupConsumer
-    from servicekit.consuming.store import Change, ProjectionStore
+
+    # Released programs import these from here, which `_aliases` allows.
+    from servicekit.projections import (
+        Change,
+        DocumentProjection,
+        Found,
+        ProjectionStore,
+        Ranking,
+        ReadResult,
+        Reference,
+        live_store,
+    )
 else:
     __getattr__ = lazy_exports(
         __name__,
         groups="ConsumerGroup",
         positions="DependencyDown PositionMoved Positions Projection Step",
-        projecting="DocumentProjection live_store",
-        reads="Found Ranking ReadResult Reference",
         rebuild="Rebuild RebuildFailed Rebuilt",
         retries="RetryLater RetryPolicy",
         runner="GroupConsumer",
-        store="Change ProjectionStore",
     )

@@ -1,44 +1,31 @@
-"""Rebuilds a projection (read model) from the whole log into a new copy, or generation, and swaps it in if the log is complete.
+"""Reads the whole log into a projection (read model) of any store, and checks that the log was complete. A rebuild does both.
 
-The live generation keeps being read and updated meanwhile. After the switch, the consumer finds the positions of the new
-generation and continues from them. Unreadable records and events whose effect fails are left out, without retries. A worker
-starts a rebuild by itself if the stored documents have an older shape (format version) than its release writes.
-A republish is a service publishing its whole state again. Special events (`marks`) tell whether a partition is complete.
-A position is a partition's next offset, stored with the documents. A `Step` moves it by compare-and-set.
+Unreadable records and events whose effect fails are left out, without retries. A republish is a service publishing its whole
+state again, and special events (`marks`) tell whether a partition is complete. A position is a partition's next offset, stored
+with the projection. A `Step` moves it by compare-and-set.
 """
 
 import logging
 import threading
 import time
 from collections.abc import Callable, Container, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from confluent_kafka import KafkaException, Message, TopicPartition
-from django.conf import settings
-from redis.exceptions import LockError
 from tinykraft_wire.client.closing import close_consumer, closing_consumer
 
 from servicekit.consuming import marks
 from servicekit.consuming.batches import Batch, _apply_in_batches, apply_batch
 from servicekit.consuming.failures import DEAD_IN_A_ROW_MAX
-from servicekit.consuming.log_ends import TopicMissing, is_end, log_ranges, reader
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Positions, Projection, Step
-from servicekit.consuming.projecting import DocumentProjection, configured_projection, live_store
+from servicekit.consuming.log_ends import is_end, log_ranges, reader
+from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Positions, Projection, Step
 from servicekit.consuming.records import open_record
 from servicekit.consuming.runner import POLL_SECONDS, read
-from servicekit.consuming.store import ProjectionStore
-from servicekit.consuming.topic_watch import replaced_topics
-from servicekit.consuming.topics import Topics
-from servicekit.envelope import BadEvent, NewerVersion, UnknownType
+from servicekit.envelope import BadEvent, UnknownType
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 30.0
-LOCK_SECONDS = 15.0  # The rebuild lock is extended after each poll. A killed worker blocks the next rebuild for this long.
-WAIT_SECONDS = 1800.0  # How long the rebuild after a republish waits for another rebuild to end.
-# The backoff between a worker's attempts. It is long, because each attempt reads the whole log.
-RETRY_SECONDS = (5.0, 30.0, 120.0, 600.0)
 
 
 class RebuildFailed(Exception):
@@ -56,55 +43,11 @@ class Rebuilt:
 class Rebuild(Protocol):
     """The signature of the function that the setting REBUILD names, and that `manage.py rebuild` calls.
 
-    Its arguments are those of `rebuild`. It raises RebuildFailed, DependencyDown or KafkaException if it cannot finish.
+    `is_republished` says that the log was just refilled, so it may end before the live positions. `progress` gets the number of
+    records read and their total. It raises RebuildFailed, DependencyDown or KafkaException if it cannot finish.
     """
 
     def __call__(self, *, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt: ...
-
-
-def rebuild_documents(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
-    """Rebuild the service's `DocumentProjection`. This is the default `Rebuild`."""
-    projection, servers = configured_projection(), settings.KAFKA_BOOTSTRAP_SERVERS
-    return rebuild(servers, projection.topics, live_store(), projection.into, is_republished=is_republished, progress=progress)
-
-
-def rebuild(
-    bootstrap_servers: str,
-    topics: Sequence[str],
-    live: ProjectionStore,
-    make_projection: Callable[[ProjectionStore], Projection],
-    stop: threading.Event | None = None,
-    *,
-    is_republished: bool = False,
-    progress: Callable[[int, int], None] = lambda done, total: None,
-) -> Rebuilt:
-    """Fill a new generation from the log, make it the live one, and delete the others. `stop` aborts it.
-
-    `is_republished` says that the log was just refilled, so the live offsets are not checked, and a running rebuild is waited
-    for. `progress` gets the number of records read and their total. Raises RebuildFailed if another rebuild is running or the log
-    is incomplete or unusable, DependencyDown if Valkey fails, and KafkaException if Kafka does.
-    """
-    with live.rebuild_lock(LOCK_SECONDS, WAIT_SECONDS if is_republished else 0) as lock:
-        if lock is None:
-            raise RebuildFailed("another rebuild is running")
-        new_store = live.next_generation(lock)
-        try:
-            filling = Filling(make_projection(new_store), progress, stop, lock.reacquire)
-            result = filling.run(bootstrap_servers, topics)
-            replaced = replaced_topics(Topics(bootstrap_servers, "rebuild").describe(topics), live)
-            require_complete(bootstrap_servers, filling.coverages, None if is_republished else live, replaced)
-        except Exception as error:
-            # After a lost lock or a moved position, another rebuild may be writing to this generation, so do not clear it.
-            if not isinstance(error, LockError | PositionMoved):
-                with suppress(DependencyDown):
-                    new_store.clear(lock)  # An incomplete copy may use up the memory that the live one needs.
-            if isinstance(error, TopicMissing | NewerVersion | PositionMoved):
-                raise RebuildFailed(str(error)) from error
-            raise
-        lock.reacquire()  # This raises if the lock has expired. Another rebuild may then have emptied the new generation.
-        new_store.swap()
-        live.clear_others(lock)
-        return result
 
 
 def require_complete(
@@ -235,45 +178,3 @@ class Filling:
     def _leave_out(self, step: Step, reason: str) -> None:
         self._result.left_out.append(f"{step.topic}-{step.partition} offset {step.next - 1}: {reason}")
         self._projection.store.skip(step)
-
-
-class Renewal:
-    """The component of a worker that rebuilds a projection with an older document format. Readers use the old one meanwhile."""
-
-    def __init__(self, bootstrap_servers: str, projection: DocumentProjection, store: ProjectionStore) -> None:
-        self.name = "renewal of the projection"
-        self._bootstrap_servers, self._projection, self._store = bootstrap_servers, projection, store
-
-    def problem(self) -> str | None:
-        """Return None, because the consumer continues with the old projection if a rebuild fails."""
-        return None
-
-    def run(self, stop: threading.Event) -> None:
-        failures = 0
-        while not stop.is_set():
-            try:
-                self._store.adopt()
-                if self._store.is_current():
-                    self._remove_leftover_generations()
-                    break
-                log.info("rebuilding the projection, which has an older shape")
-                result = rebuild(self._bootstrap_servers, self._projection.topics, self._store, self._projection.into, stop)
-                log.info("rebuilt the projection from %d records", result.records)
-            except NewerShape:
-                break
-            except (RebuildFailed, DependencyDown, KafkaException) as error:
-                if not stop.is_set():
-                    log.error("the projection still has an older shape: %s", error)
-                stop.wait(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
-                failures += 1
-        stop.wait()  # A worker's component must not return before the worker stops.
-
-    def _remove_leftover_generations(self) -> None:
-        """Remove generations that a killed process has left behind."""
-        with self._store.rebuild_lock(LOCK_SECONDS) as lock:
-            if lock is not None:
-                self._store.clear_others(lock)
-
-
-def make_renewal() -> Renewal:
-    return Renewal(settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection(), live_store())

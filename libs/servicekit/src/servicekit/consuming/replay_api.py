@@ -38,7 +38,7 @@ class ReplaysView(APIView):
     """Records that are handled again."""
 
     # The dotted name of a function that returns the projection: the object that applies events, and lists its `topics`.
-    make_projection = "servicekit.consuming.projecting.live_projection"
+    make_projection = "servicekit.projections.projecting.live_projection"
 
     @extend_schema(request=ReplayInput, responses={200: ReplayOutput})
     def post(self, request: Request) -> Response:

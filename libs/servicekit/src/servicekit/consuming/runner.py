@@ -25,12 +25,10 @@ from servicekit.consuming.failures import FailedRecords, TooManyDeadLetters
 from servicekit.consuming.membership import Membership
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Projection
 from servicekit.consuming.progress import ReadingProgress, known_ends
-from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.redundant import RedundantRecords
 from servicekit.consuming.retries import Retries, RetryPolicy
 from servicekit.envelope import NewerVersion
 from servicekit.runtime.linger import Linger
-from servicekit.runtime.project import bootstrap_servers
 
 log = logging.getLogger(__name__)
 BATCH = 200
@@ -194,8 +192,3 @@ class GroupConsumer:
     def warning(self) -> str | None:
         """Return which records wait for a retry and which topics are missing, or None."""
         return "; ".join(filter(None, (self._failed.warning(), self._membership.warning()))) or None
-
-
-def make_consumer() -> GroupConsumer:
-    projection = configured_projection()
-    return GroupConsumer(bootstrap_servers(), projection.group_name, projection.topics, projection.into(live_store()))

@@ -3,7 +3,7 @@
 `publish` and `enqueue` only insert a row into the table `outbox_event`, in the caller's transaction. The relay, which runs in
 `manage.py worker`, sends the rows afterwards and marks them as sent. Delivery is at least once, so consumers must be idempotent.
 
-To follow an event through the code, read the modules `publishing`, `relay`, `delivery` and `refusals` in this order.
+To follow an event through the code, read the modules `publishing`, `sending.relay` and `sending.delivery` in this order.
 """
 
 from typing import TYPE_CHECKING

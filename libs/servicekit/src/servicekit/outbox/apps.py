@@ -17,13 +17,13 @@ def outbox_samples() -> "Iterable[Sample]":
 
 
 def make_relay() -> "Component":
-    from servicekit.outbox import relay
+    from servicekit.outbox.sending import relay
 
     return relay.make_relay()
 
 
 def make_other_relays() -> "Component | None":
-    from servicekit.outbox import relays
+    from servicekit.outbox.sending import relays
 
     return relays.make_other_relays()
 

@@ -1,6 +1,6 @@
 """Writes events into the outbox table, in the transaction of the rows that they describe.
 
-`servicekit.outbox.relay.Relay` sends them to Kafka later. `manage.py worker` runs it, because `apps.py` here lists it.
+`servicekit.outbox.sending.relay.Relay` sends them to Kafka later. `manage.py worker` runs it, because `apps.py` here lists it.
 """
 
 import logging

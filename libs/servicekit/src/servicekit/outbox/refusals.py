@@ -5,31 +5,20 @@ others. It is retried periodically, because somebody may have created the topic,
 """
 
 import logging
-import math
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
-from itertools import zip_longest
 
-from django.db.models import Count, Exists, OuterRef, Q, QuerySet
-from django.db.models.functions import Length
+from django.db.models import Count, QuerySet
 from django.utils import timezone
 
-from servicekit.db import plain_sql
-from servicekit.outbox import databases
-from servicekit.outbox.models import REFUSAL_LENGTH_MAX, TASK_QUEUE, OutboxEvent
+from servicekit.outbox.models import REFUSAL_LENGTH_MAX, OutboxEvent
 
 log = logging.getLogger(__name__)
 TOPIC_RETRY_SECONDS = 5.0
 EVENT_RETRY_SECONDS = 60.0
 SUMMARY_MAX = 20
-# The last column says whether the table has any refused row, which saves each batch a query.
-_OLDEST_UNSENT_SIZES = """SELECT id, topic, LENGTH(value), EXISTS (SELECT 1 FROM outbox_event WHERE retry_at IS NOT NULL)
-    FROM outbox_event WHERE sent_at IS NULL ORDER BY id LIMIT %s"""
-_UNSENT_ROWS = """SELECT id, topic, "key", value, refusal, retry_at FROM outbox_event
-    WHERE sent_at IS NULL AND id IN ({}) ORDER BY id"""
-_Candidate = tuple[int, str, int]  # A row's id, its topic, and the size of its value in bytes.
 _MISSING = "the topic does not exist; create it"
 _TOO_LARGE = "the event is too large; raise the topic's max.message.bytes, or message.max.bytes in KAFKA_OPTIONS"
 TASK_NOT_SENT = "TASK_NOT_SENT"  # The row holds a Celery task, which Celery's broker did not take.
@@ -107,66 +96,6 @@ def refused(using: str | None = None) -> QuerySet[OutboxEvent]:
 def summary(using: str | None = None) -> list[Refused]:
     groups = refused(using).values_list("topic", "refusal").annotate(count=Count("id")).order_by("topic", "refusal")
     return [Refused(*group) for group in groups[:SUMMARY_MAX]]
-
-
-def sendable(
-    limit: int,
-    using: str | None = None,
-    *,
-    tasks: bool | None = None,
-    bytes_max: float = math.inf,
-    failing_topics: Collection[str] = (),
-) -> list[OutboxEvent]:
-    """Return the rows to send next, ordered by id.
-
-    These are the oldest unsent rows that no refusal blocks, the same for `failing_topics`, and the refused rows whose retry is
-    due. Each of the three kinds has up to `limit` rows and about `bytes_max` of values, so none crowds out another. `tasks` is
-    True for only tasks, False for only events, and None for both.
-    """
-    alias = using or databases.main()
-    kinds = _candidates(limit, alias, failing_topics, tasks=tasks)
-    ids = [row_id for candidates in kinds for row_id in _take_bytes(candidates, bytes_max)]
-    if not ids:
-        return []
-    return list(OutboxEvent.objects.db_manager(alias).raw(_UNSENT_ROWS.format(plain_sql.places(ids)), ids))
-
-
-def _candidates(limit: int, alias: str, failing_topics: Collection[str], *, tasks: bool | None) -> list[Iterable[_Candidate]]:
-    """Return the rows of each kind for `sendable`. The queries read only the sizes of the values, which need no memory."""
-    if tasks is None and not failing_topics:
-        oldest = plain_sql.rows(_OLDEST_UNSENT_SIZES, limit, using=alias)
-        if not any(has_refused_row for *_, has_refused_row in oldest):  # The usual case needs no ORM.
-            return [[(row_id, topic, size) for row_id, topic, size, _ in oldest]]
-    unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True).order_by("id")
-    if tasks is not None:
-        unsent = unsent.filter(topic=TASK_QUEUE) if tasks else unsent.exclude(topic=TASK_QUEUE)
-    # A row is held back if it is refused itself, or if an older row of its topic and key is.
-    is_held = Exists(refused(alias).filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
-    ready = unsent.filter(~is_held)
-    now = timezone.now()
-    # No retry delay is this long, so a `retry_at` beyond it was stored before the clock was set back, and counts as due.
-    too_late = now + timedelta(seconds=2 * EVENT_RETRY_SECONDS)
-    due = unsent.filter(Q(retry_at__lte=now) | Q(retry_at__gt=too_late)).order_by("retry_at")
-    kinds = (ready.exclude(topic__in=failing_topics), ready.filter(topic__in=failing_topics), due)
-    return [rows.values_list("id", "topic", Length("value"))[:limit] for rows in kinds]
-
-
-def _take_bytes(candidates: Iterable[_Candidate], bytes_max: float) -> list[int]:
-    """Return the ids of rows up to the one at which their sizes reach `bytes_max`, however large that one is.
-
-    The topics take turns (round robin), so that the large events of one do not delay the others. Each keeps its order.
-    """
-    by_topic: dict[str, list[tuple[int, int]]] = defaultdict(list)
-    for row_id, topic, size in candidates:
-        by_topic[topic].append((row_id, size))
-    in_turns = [row for turn in zip_longest(*by_topic.values()) for row in turn if row is not None]
-    ids, total = [], 0
-    for row_id, size in in_turns:
-        ids.append(row_id)
-        total += size
-        if total >= bytes_max:
-            break
-    return ids
 
 
 def mark(errors: Mapping[OutboxEvent, str], using: str | None = None) -> None:

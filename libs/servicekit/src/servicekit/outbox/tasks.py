@@ -3,9 +3,7 @@
 The relay (the outbox's sender) hands these rows to Celery. Celery is imported lazily, so projects without tasks do not need it.
 """
 
-import logging
 import uuid
-from collections.abc import Sequence
 from datetime import datetime
 from importlib.util import find_spec
 from typing import Any
@@ -14,15 +12,13 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 
-from servicekit.outbox import databases, refusals
-from servicekit.outbox.delivery import Delivery
+from servicekit.outbox import databases
 from servicekit.outbox.models import TASK_QUEUE, OutboxEvent
 from servicekit.outbox.waking import wake_relay
 from servicekit.runtime import hooks
 
-log = logging.getLogger(__name__)
 QUEUE = TASK_QUEUE
-# The size limit of a task of this message board's own services (see `_is_service`).
+# The size limit of a task of this message board's own services (see `is_service`).
 MESSAGE_BYTES_MAX = 10_000
 # The size limit of a task for a project's own Celery app. In base64 it still fits into a Kafka record.
 APP_MESSAGE_BYTES_MAX = 500_000
@@ -46,7 +42,7 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
         raise ImproperlyConfigured("enqueue() needs Celery, which is not installed")
     from servicekit.outbox import task_messages  # noqa: PLC0415 - Celery is optional
 
-    message = task_messages.make(task, arguments, keywords, is_service=_is_service())
+    message = task_messages.make(task, arguments, keywords, is_service=is_service())
     allowed = MESSAGE_BYTES_MAX if message.is_for_service else APP_MESSAGE_BYTES_MAX
     if len(message.value) > allowed:
         raise ValueError(
@@ -57,7 +53,7 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
     return message.id
 
 
-def _is_service() -> bool:
+def is_service() -> bool:
     """Return whether the project uses `servicekit.settings`, from which `servicekit.tasks.jobs` builds a Celery app."""
     return bool(getattr(settings, "SERVICE", "")) and isinstance(getattr(settings, "JOBS", None), dict)
 
@@ -71,21 +67,3 @@ def renew_lost() -> None:
     """Have the apps enqueue again what the queue may have lost, by calling the functions they list in `after_lost_tasks`."""
     for function in hooks.functions("after_lost_tasks"):
         function()
-
-
-def send(rows: Sequence[OutboxEvent], delivery: Delivery) -> None:
-    """Hand each row to Celery, and record it in `delivery` as acknowledged or refused. A row's error is never raised."""
-    for row in rows:
-        try:
-            from servicekit.outbox import task_messages  # noqa: PLC0415 - Celery is optional
-
-            task_messages.send(bytes(row.value), row.key, is_service=_is_service())
-        except refusals.BrokerFailed as error:
-            if row.refusal != refusals.TASK_NOT_SENT:
-                log.warning("the task %s waits in the outbox: %s", row.key, error)
-            delivery.refused[row] = refusals.TASK_NOT_SENT
-        # The project's code runs here: its modules, routers, serializers and signal receivers.
-        except (Exception, SystemExit) as error:  # noqa: BLE001
-            delivery.refused[row] = refusals.of_exception(row, error)
-        else:
-            delivery.acknowledged.append(row.id)

@@ -9,8 +9,8 @@ from datetime import date
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from servicekit.consuming.comparing import OwnerResponses
-from servicekit.consuming.store import Change
+from servicekit.projections.comparing import OwnerResponses
+from servicekit.projections.store import Change
 
 from popular import people, projection
 from popular.documents import CountedPart, DailyCount, Document, Total, current_of, days_of, newest, with_days
@@ -21,7 +21,7 @@ _THREADS_MAX = 100  # One run fetches at most this many threads, because all act
 
 
 class Rules:
-    """Computes the expected document from the services' responses. It implements `servicekit.consuming.comparing.Rules`."""
+    """Computes the expected document from the services' responses. It implements `servicekit.projections.comparing.Rules`."""
 
     def __init__(self, zone: ZoneInfo, today: Callable[[], date], fetch_writers: _FetchWriters | None = None) -> None:
         self._fetch_writers = fetch_writers

@@ -6,8 +6,8 @@ A rebuild or an import brings in articles of days that are no longer shown, and 
 import time
 from functools import partial
 
-from servicekit.consuming.eviction import EvictingStore, Evictor
 from servicekit.ids import made_at
+from servicekit.projections.eviction import EvictingStore, Evictor
 
 from popular import projection
 from popular.selectors import today
@@ -19,7 +19,7 @@ REST_SECONDS, REST_FACTOR = 2.0, 10
 
 
 class PastDays:
-    """The eviction policy (see `servicekit.consuming.eviction.Policy`). `evict` scans a batch, and returns whether to go on."""
+    """The eviction policy (see `servicekit.projections.eviction.Policy`). `evict` scans a batch, and returns whether to go on."""
 
     def __init__(self) -> None:
         # The generations (complete copies of the data) that this pass has yet to scan, and its cursor in the last of them.

@@ -10,9 +10,9 @@ from functools import partial
 from typing import Any
 
 from django.conf import settings
-from servicekit.consuming.eviction import EvictingStore, Evictor
-from servicekit.consuming.reads import Cutoff
-from servicekit.consuming.store import Change, replace_document
+from servicekit.projections.eviction import EvictingStore, Evictor
+from servicekit.projections.reads import Cutoff
+from servicekit.projections.store import Change, replace_document
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
@@ -27,7 +27,7 @@ KEPT_MIN = 100  # The most recently active articles always stay. They take littl
 
 
 class LeastRecentlyActive:
-    """The eviction policy (see `servicekit.consuming.eviction.Policy`). A generation is one complete copy of the projection."""
+    """The eviction policy (see `servicekit.projections.eviction.Policy`). A generation is one complete copy of the projection."""
 
     def __init__(self) -> None:
         self._neighbours = Neighbours(1, as_service=True)  # An HTTP client with one connection, which may read every board.

@@ -3,7 +3,7 @@
 from http import HTTPStatus
 from typing import Any
 
-from board_rules.reading._lag import may_be_stale_field
+from board_rules.reading.lag import may_be_stale_field
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request

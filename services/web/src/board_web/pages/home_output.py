@@ -7,7 +7,7 @@ more than all the rest of a request.
 from collections.abc import Mapping
 from typing import Any
 
-from board_rules.reading._lag import may_be_stale_field
+from board_rules.reading.lag import may_be_stale_field
 from rest_framework import serializers
 from servicekit.rest.fields import IdField
 

@@ -10,9 +10,10 @@ from django.core.management.base import BaseCommand, CommandError
 from django.utils.module_loading import import_string
 
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.projecting import find_projection
-from servicekit.consuming.rebuild import Rebuild, RebuildFailed, rebuild_documents
+from servicekit.consuming.rebuild import Rebuild, RebuildFailed
 from servicekit.management.progress import ProgressLines
+from servicekit.projections.projecting import find_projection
+from servicekit.projections.rebuild import rebuild_documents
 
 
 class Command(BaseCommand):

@@ -6,8 +6,8 @@ Each rebuild writes a new copy, called a generation. `manage.py purge` calls thi
 from datetime import datetime
 
 from servicekit.consuming.positions import DependencyDown
-from servicekit.consuming.projecting import live_store
-from servicekit.consuming.rebuild import LOCK_SECONDS
+from servicekit.projections.projecting import live_store
+from servicekit.projections.rebuild import LOCK_SECONDS
 from servicekit.upkeep.erasing.waiting import NotErased, wait_until
 
 REBUILD_SECONDS = 600.0

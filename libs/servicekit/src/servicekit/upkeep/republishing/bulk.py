@@ -19,8 +19,8 @@ from servicekit.consuming.positions import Partition
 from servicekit.envelope import CONTENT_TYPE
 from servicekit.outbox import keys, position_table
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.partitioning import Partitioner
 from servicekit.outbox.publishing import unit_of_work
+from servicekit.outbox.sending.partitioning import Partitioner
 from servicekit.upkeep.republishing.tables import Logged, Restated, Table, fact_of
 
 BATCH_ROWS = 250

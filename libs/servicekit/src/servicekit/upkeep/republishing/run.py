@@ -31,7 +31,7 @@ from servicekit.outbox import position_table
 from servicekit.outbox.faults import Fault
 from servicekit.outbox.models import LogStanding, OutboxEvent
 from servicekit.outbox.publishing import now, outbox_row, unit_of_work
-from servicekit.outbox.relay import make_producer
+from servicekit.outbox.sending.relay import make_producer
 from servicekit.outbox.waking import wake_relay
 from servicekit.runtime.project import bootstrap_servers, service_name
 from servicekit.upkeep.republishing import bulk

@@ -17,7 +17,7 @@ from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.outbox import position_table
 from servicekit.outbox.faults import Fault
-from servicekit.outbox.relay import make_producer
+from servicekit.outbox.sending.relay import make_producer
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.tables import Publisher, configured_publisher
 

@@ -1,0 +1,39 @@
+"""Connects a projection in Valkey to Kafka: creates the consumer that fills it, and tells whether that has caught up."""
+
+from collections.abc import Sequence
+
+from confluent_kafka import KafkaException
+from tinykraft_wire.client.closing import close_consumer
+
+from servicekit.consuming import log_ends
+from servicekit.consuming.runner import GroupConsumer
+from servicekit.projections.projecting import configured_projection, live_store
+from servicekit.projections.store import ProjectionStore
+from servicekit.runtime import project
+from servicekit.waiting import wait_until
+
+
+def make_consumer() -> GroupConsumer:
+    projection = configured_projection()
+    return GroupConsumer(project.bootstrap_servers(), projection.group_name, projection.topics, projection.into(live_store()))
+
+
+def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStore) -> bool:
+    """Return whether the projection has applied all events that were in the log when this call began.
+
+    It waits up to `log_ends.TIMEOUT_SECONDS` for the consumer to get there.
+    Returns False if the end offsets are not available.
+    """
+    consumer = log_ends.reader(bootstrap_servers, "comparison")
+    try:
+        ranges = log_ends.log_ranges(consumer, topics, log_ends.TIMEOUT_SECONDS)
+    except (log_ends.TopicMissing, KafkaException):
+        return False
+    finally:
+        close_consumer(consumer)
+
+    def has_caught_up() -> bool:
+        positions = store.positions(list(ranges))
+        return all((positions[partition] or 0) >= offsets.stop for partition, offsets in ranges.items())
+
+    return wait_until(has_caught_up, log_ends.TIMEOUT_SECONDS, log_ends.POLL_SECONDS)
