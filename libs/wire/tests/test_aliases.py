@@ -82,6 +82,19 @@ print(patched, restored, prices.Sum)
     assert python("-c", program) == "1 True 2"
 
 
+def test_pytest_restores_a_former_name_that_it_has_patched(python):
+    program = """from pytest import MonkeyPatch
+from shop.buying import basket
+from store import prices
+before = prices.Sum
+with MonkeyPatch.context() as monkeypatch:
+    monkeypatch.setattr(basket, "Total", 1)
+    patched = prices.Sum
+print(patched, prices.Sum is before)
+"""
+    assert python("-c", program) == "1 True"
+
+
 def test_a_renamed_parameter_accepts_its_former_keyword(python):
     program = """from shop.buying.bill import Bill, double
 print(double(cost=1), double(price=2), double(3), Bill.of(cost=2, times=4).total, Bill(sum=10).total)

@@ -111,39 +111,43 @@ class _FormerAttribute:
         setattr(instance, self._current, value)
 
 
-class _ModuleWithFormerNames(ModuleType):
-    """Forwards every access to a former name, so that a program can also set a renamed constant or patch a renamed function."""
+class _FormerName:
+    """A descriptor that forwards every access to a module's former name, so that a program can also set or patch that name.
 
-    def __getattr__(self, name: str) -> Any:
-        if name not in _FINDER.names[self.__name__]:
-            raise AttributeError(f"module {self.__name__!r} has no attribute {name!r}")
-        return getattr(*self._current_place(name))
+    It must be a data descriptor: pytest's `monkeypatch` restores only those by assignment, and would otherwise delete the name.
+    """
 
-    def __setattr__(self, name: str, value: Any) -> None:
-        if name in _FINDER.names[self.__name__]:
-            setattr(*self._current_place(name), value)
-        else:
-            super().__setattr__(name, value)
+    def __init__(self, current: str) -> None:
+        self._current = current
 
-    def __delattr__(self, name: str) -> None:
-        if name in _FINDER.names[self.__name__]:
-            delattr(*self._current_place(name))
-        else:
-            super().__delattr__(name)
+    def __get__(self, module: ModuleType | None, owner: type) -> Any:
+        return self if module is None else getattr(*self._current_place())
 
-    def __dir__(self) -> list[str]:
-        return [*vars(self), *(name for name in _FINDER.names[self.__name__] if name.isidentifier())]
+    def __set__(self, module: ModuleType, value: Any) -> None:
+        setattr(*self._current_place(), value)
 
-    def _current_place(self, name: str) -> tuple[object, str]:
+    def __delete__(self, module: ModuleType) -> None:
+        delattr(*self._current_place())
+
+    def _current_place(self) -> tuple[object, str]:
         """Return the owner of the name and its name there. The import is lazy, because the owner may import this module."""
-        module, _, path = _FINDER.names[self.__name__][name].partition(":")
+        module, _, path = self._current.partition(":")
         *owners, current = path.split(".")
         return reduce(getattr, owners, importlib.import_module(module)), current
 
 
+class _ModuleWithFormerNames(ModuleType):
+    """The base of the class that each module with former names gets, since only a class can hold descriptors."""
+
+    def __dir__(self) -> list[str]:
+        return [*vars(self), *(name for name in _FINDER.names[self.__name__] if name.isidentifier())]
+
+
 def _add_former_names(module: ModuleType) -> None:
     rows = _FINDER.names[module.__name__]
-    module.__class__ = _ModuleWithFormerNames  # this serves the "module:name" rows, and the loop the other kinds
+    # The class serves the "module:name" rows, and the loop below the other kinds.
+    former_names = {old: _FormerName(new) for old, new in rows.items() if old.isidentifier()}
+    module.__class__ = type("module", (_ModuleWithFormerNames,), former_names)
     for old, new in rows.items():
         path, _, parameter = old.removesuffix(")").partition("(")
         name, _, attribute = path.partition(".")
