@@ -257,10 +257,10 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
 
     For a type that is not in KINDS, a missing `subject` or `time` is taken from `defaults`, or else is empty or now.
     """
-    return Envelope(**_read_attributes(fields, types, lambda: defaults))
+    return Envelope(**read_attributes(fields, types, lambda: defaults))
 
 
-def _read_attributes(fields: dict[str, Any], types: Container[str], defaults: Callable[[], Mapping[str, str]]) -> dict[str, Any]:
+def read_attributes(fields: dict[str, Any], types: Container[str], defaults: Callable[[], Mapping[str, str]]) -> dict[str, Any]:
     """Validate a parsed event, and return the arguments for its `Envelope`. `defaults` is called only for types not in KINDS."""
     event_type = fields.get("type")
     if isinstance(event_type, str) and event_type not in types:

@@ -12,7 +12,7 @@ from typing import Protocol, runtime_checkable
 
 from confluent_kafka import Message
 
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, _BatchRefused
+from servicekit.consuming.positions import BatchRefused, DependencyDown, NewerShape, Partition, PositionMoved, Step
 from servicekit.consuming.records import open_record, partition_of
 from servicekit.consuming.retries import RetryLater
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
@@ -95,7 +95,7 @@ def apply_batch(projection: object, messages: Sequence[Message], positions: Mapp
     except (PositionMoved, DependencyDown, NewerShape):
         raise
     # These are no errors. A handler that has postponed its event does so again when the event is handled by itself.
-    except (RetryLater, _BatchRefused):
+    except (RetryLater, BatchRefused):
         return Batch(failed_count=len(batch))
     except Exception:
         log.exception("a batch of %d records has failed; they are taken one by one", len(batch))

@@ -93,7 +93,7 @@ class PositionMoved(Exception):
     """
 
 
-class _BatchRefused(Exception):
+class BatchRefused(Exception):
     """A store has not applied a batch, but may succeed with its events one by one. No event is at fault."""
 
 

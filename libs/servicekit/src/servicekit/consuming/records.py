@@ -11,7 +11,7 @@ from typing import Any, cast
 from confluent_kafka import Message
 
 from servicekit.consuming.positions import Partition
-from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, UnknownType, _read_attributes, format_time, parse_object
+from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, UnknownType, format_time, parse_object, read_attributes
 
 _PREFIX = "ce_"
 _NUMBER = re.compile("[0-9]{1,18}")
@@ -28,7 +28,7 @@ def open_record(message: Message, types: Container[str]) -> Envelope:
     def defaults() -> dict[str, str]:
         return {"subject": (key or b"").decode(errors="replace"), "time": _time(message)}
 
-    attributes = _read_attributes(_fields(message, types), types, defaults)
+    attributes = read_attributes(_fields(message, types), types, defaults)
     envelope: Envelope = Envelope(**attributes, topic=message.topic(), partition=message.partition(), offset=message.offset())
     if envelope.type in KINDS and key != envelope.subject.encode():  # Types with a registered schema are keyed by subject.
         raise BadEvent("subject", f"it is {envelope.subject!r}, the record's key is {key!r}")

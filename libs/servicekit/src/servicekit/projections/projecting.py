@@ -12,7 +12,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
 from servicekit.consuming.groups import ConsumerGroup
-from servicekit.consuming.positions import Partition, Step, _BatchRefused
+from servicekit.consuming.positions import BatchRefused, Partition, Step
 from servicekit.correlation import correlated
 from servicekit.envelope import KINDS, Envelope
 from servicekit.projections.store import Change, Document, ProjectionStore, Tell, _Effect, connect, replace_document
@@ -91,7 +91,7 @@ class Projecting:
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         """Apply events that were read from Kafka, in their order and in one transaction. Each partition has one of `steps`."""
         if type(self).apply is not Projecting.apply or getattr(type(self.store), "apply", None) is not ProjectionStore.apply:
-            raise _BatchRefused  # A subclass that overrides `apply` has to see every event.
+            raise BatchRefused  # A subclass that overrides `apply` has to see every event.
         self.store._apply_all(steps, [self._effect(_step_over(envelope), envelope) for envelope in envelopes])
 
     def _effect(self, step: Step, envelope: Envelope) -> _Effect:

@@ -26,7 +26,7 @@ from redis import Redis, RedisError, WatchError
 from redis.exceptions import LockError, OutOfMemoryError
 from redis.lock import Lock
 
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull, _BatchRefused
+from servicekit.consuming.positions import BatchRefused, DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull
 from servicekit.projections import entries, reads
 from servicekit.projections.generations import LABEL, OLDEST_SHAPE, Generation
 from servicekit.projections.reads import Cutoff, Ranking, ReadResult, Reference
@@ -284,7 +284,7 @@ class ProjectionStore:
         try:
             self._transact(steps, effects, _BATCH_TRIES_MAX)
         except (_Overtaken, StoreFull) as error:
-            raise _BatchRefused from error
+            raise BatchRefused from error
 
     @_waits_for_eviction
     def skip(self, step: Step) -> None:
