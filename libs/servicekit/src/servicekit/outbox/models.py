@@ -30,7 +30,7 @@ class OutboxEvent(models.Model):
     topic = models.CharField(max_length=249)
     # The record's key: the id of the object that the event is about (its subject), or a hash of it (`servicekit.outbox.keys`).
     key = models.CharField(max_length=KEY_LENGTH_MAX)
-    value = models.BinaryField()
+    value = models.BinaryField()  # For an event, `servicekit.outbox.records` makes the record's value and headers of this.
     created_at = models.DateTimeField(auto_now_add=True)
     sent_at = models.DateTimeField(null=True)
     # While Kafka refuses the event: the name of the error, and when it is tried again.

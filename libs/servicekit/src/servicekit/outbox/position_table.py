@@ -25,6 +25,7 @@ from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases
 from servicekit.outbox.faults import AGREES, NOT_EXAMINED, Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
+from servicekit.outbox.records import ATTRIBUTE_PREFIX, record_of
 from servicekit.runtime.project import service_name
 
 HEADER = "outbox"
@@ -66,8 +67,17 @@ def is_enabled() -> bool:
     return bool(getattr(settings, "REPUBLISH", None))
 
 
-def digest(value: bytes | None) -> str:
-    return hashlib.blake2b(value or b"", digest_size=16).hexdigest()
+def digest(value: bytes | None, headers: Iterable[tuple[str, bytes | str | None]] = ()) -> str:
+    """Return a hash that identifies a record's event. Bare events and tombstones can have equal values, so their id counts."""
+    event_id = dict(headers).get(f"{ATTRIBUTE_PREFIX}id")
+    prefix = event_id if isinstance(event_id, bytes) else b""
+    return hashlib.blake2b(prefix + (value or b""), digest_size=16).hexdigest()
+
+
+def digest_of_row(row: OutboxEvent) -> str:
+    """Return the `digest` of the record that is sent for this row."""
+    record = record_of(row)
+    return digest(record.value, record.headers.items())
 
 
 def standing() -> LogStanding:
@@ -136,7 +146,7 @@ class Sending:
                 evidence = f"{topic}-{number} had reached offset {old_end}, and went on at {first_offset}"
                 notice(self._standing, Fault.OLDER_LOG, evidence, is_new=True)
                 replaced_ends = old_end, old_end  # Move it back, unless it has changed meanwhile.
-            plain_sql.execute(_MOVE, offset + 1, digest(bytes(row.value)), topic, number, *replaced_ends, using=self._alias)
+            plain_sql.execute(_MOVE, offset + 1, digest_of_row(row), topic, number, *replaced_ends, using=self._alias)
 
 
 def _position(partition: Partition, *, exists: bool = False) -> QuerySet[LogPosition]:

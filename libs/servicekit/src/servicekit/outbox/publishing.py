@@ -8,7 +8,7 @@ import re
 import uuid
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any
@@ -18,10 +18,12 @@ from django.db import transaction
 
 from servicekit.correlation import require_id
 from servicekit.db.sqlite_lock import after_unlock, write_lock
-from servicekit.envelope import BadEvent, Envelope, encode, topic_of
-from servicekit.outbox import databases, keys
+from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, encode, topic_of
+from servicekit.outbox import databases, keys, records
 from servicekit.outbox.changes import changes
+from servicekit.outbox.headers import encode_headers
 from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.records import Mode
 from servicekit.outbox.waking import wake_relay
 from servicekit.runtime import crash_points
 from servicekit.runtime.kafka_config import for_producer
@@ -29,9 +31,11 @@ from servicekit.runtime.project import kafka_options, service_name
 from servicekit.telemetry import tracing
 
 log = logging.getLogger(__name__)
-# librdkafka's default for message.max.bytes, and an allowance for a record's headers and framing.
+# librdkafka's default for message.max.bytes, and an allowance for a record's framing and the headers that any record may have.
 MESSAGE_MAX_BYTES = 1_000_000
 RECORD_OVERHEAD_BYTES = 200
+_HEADER_OVERHEAD_BYTES = 10  # The lengths of a header's name and value are varints of up to five bytes.
+_HEADER_NUMBER_MAX = 10**18 - 1  # Consumers read a number of up to 18 digits from a header (`consuming.records`).
 _INSERT_ROWS = 500  # How many rows `publish_all` holds in memory at a time.
 # Kafka's rule for topic names (org.apache.kafka.common.internals.Topic).
 _TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
@@ -43,22 +47,30 @@ class NewEvent:
 
     - `type` names what has happened, such as `"order.placed"`.
     - `subject` is the id of the thing that the event is about. It is the record's key, and so chooses the partition.
-    - `data` is the payload, a JSON object: a `dict`, which may be a `TypedDict`.
+    - `data` is the payload, a JSON object: a `dict`, which may be a `TypedDict`. With `bare`, it may also be `bytes`.
     - `topic` is required, unless the type is described in `servicekit.envelope.KINDS`.
     - `source` names the publisher. It defaults to the service's name.
     - `aggregate` is the name of the changed object and its new version, which lets consumers recognize an outdated event. It may
       also be the name alone, with the version in `aggregateversion`.
     - `dataversion` is the version of the schema of `data`.
+    - `headers` are added to the record. Each value is `bytes`, or a `str` that is sent in UTF-8.
+    - `bare` makes `data` alone the record's value. The rest of the envelope goes into headers such as `ce_id` and `ce_type`.
+    - `tombstone` sends those headers with a null value, which deletes the subject from a compacted topic. `data` must be None.
+      A type in `KINDS` can be neither bare nor a tombstone.
     """
 
     type: str
     subject: str | int | uuid.UUID
-    data: Mapping[str, Any]
+    data: Mapping[str, Any] | bytes | None
     topic: str | None = None
     source: str | None = None
     aggregate: tuple[str, int] | str | None = None
     dataversion: int = 1
     aggregateversion: int | None = None
+    _: KW_ONLY
+    headers: Mapping[str, str | bytes] | None = None
+    bare: bool = False
+    tombstone: bool = False
 
 
 def now() -> datetime:
@@ -133,6 +145,8 @@ def _try_to_wake_relay() -> None:
 def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None = None) -> OutboxEvent:
     """Wrap the event in its envelope, and return an unsaved outbox row. Raises ValueError and BadEvent as `publish` does."""
     subject: object = event.subject
+    if subject is None and event.tombstone:
+        raise BadEvent("subject", "a tombstone needs one, found None; publish it before `delete()`, which clears the row's id")
     if subject is None:
         log.warning('an event of type %s gets the subject "None"; save the row before you publish its event', event.type)
     aggregate, version = event.aggregate if isinstance(event.aggregate, tuple) else (event.aggregate, event.aggregateversion)
@@ -150,18 +164,67 @@ def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None 
         republished=republished,
         traceparent=tracing.traceparent() if republished is None else None,
     )
-    topic, value = topic_of(event.type, event.topic), encode(envelope)
+    topic, value = topic_of(event.type, event.topic), _stored_value(event, envelope)
     row = OutboxEvent(topic=topic, key=keys.for_column(envelope.subject), value=value)
     _check_sendable(row)
     return row
+
+
+def _stored_value(event: NewEvent, envelope: Envelope) -> bytes:
+    """Encode the event for the column `value`, with what the relay must know to make its record."""
+    mode = _mode_of(event)
+    if mode is Mode.STRUCTURED and event.headers is None:
+        return encode(envelope)
+    headers = encode_headers(event.headers, mode) if event.headers is not None else {}
+    payload = event.data if isinstance(event.data, bytes) else None
+    if mode is Mode.TOMBSTONE or payload is not None:
+        envelope = replace(envelope, data={})  # `encode` takes only a JSON object.
+    encoded = encode(envelope)
+    if mode is not Mode.STRUCTURED:
+        _check_numbers_fit_headers(envelope)
+    return records.with_options(encoded, mode, headers, payload)
+
+
+def _mode_of(event: NewEvent) -> Mode:
+    """Return the mode that the event asks for. Its data alone never decides, because a tombstone by accident deletes data."""
+    if (event.bare or event.tombstone) and event.type in KINDS:
+        # Their readers, such as `envelope.decode` and a purge, expect the whole event in the record's value.
+        raise BadEvent("type", f"{event.type} is described in KINDS, so it cannot be bare or a tombstone")
+    if event.tombstone:
+        if event.data is not None:
+            raise BadEvent("data", f"a tombstone needs None, found {type(event.data).__name__}")
+        return Mode.TOMBSTONE
+    if event.data is None:
+        raise BadEvent("data", "a JSON object is needed, found None; for a tombstone, say tombstone=True")
+    if event.bare:
+        return Mode.BARE
+    if isinstance(event.data, bytes):
+        raise BadEvent("data", "a JSON object is needed, found bytes; to send them as the record's value, say bare=True")
+    return Mode.STRUCTURED
+
+
+def _check_numbers_fit_headers(envelope: Envelope) -> None:
+    for name in NUMBERS:
+        number = getattr(envelope, name)
+        if number is not None and number > _HEADER_NUMBER_MAX:
+            raise BadEvent(name, f"a bare event or a tombstone needs a number of at most 18 digits, found {number}")
 
 
 def _check_sendable(row: OutboxEvent) -> None:
     """Reject a row that the producer would reject later, while the caller can still roll back."""
     if not _TOPIC_NAME.fullmatch(row.topic):
         raise ValueError(f"the name of a topic has 1 to 249 ASCII letters, digits, '.', '_' and '-', found {row.topic!r}")
-    size = len(keys.for_record(row)) + len(row.value)
+    size = _record_size(row)
     allowed = int((kafka_options() | for_producer()).get("message.max.bytes", MESSAGE_MAX_BYTES)) - RECORD_OVERHEAD_BYTES
     if size > allowed:
         remedy = "publish less, or raise message.max.bytes in KAFKA_OPTIONS and the topic's max.message.bytes"
         raise BadEvent("data", f"the event has {size:,} bytes, and {allowed:,} are allowed; {remedy}")
+
+
+def _record_size(row: OutboxEvent) -> int:
+    """Return the bytes of the row's record, without those that RECORD_OVERHEAD_BYTES allows for."""
+    if not records.has_options(bytes(row.value)):
+        return len(keys.for_record(row)) + len(row.value)
+    record = records.record_of(row)
+    header_bytes = sum(len(name.encode()) + len(value) + _HEADER_OVERHEAD_BYTES for name, value in record.headers.items())
+    return len(record.key) + len(record.value or b"") + header_bytes

@@ -37,7 +37,7 @@ def test_record_gets_its_headers_and_partition_and_its_offset_is_recorded(partit
     delivery = Delivery(producer, [row], lambda row: [("row", row.key)], lambda *place: {("t", b"a"): partition}[place])
     assert not delivery.advance()
     (sent,) = take(producer)
-    content_type = ("content-type", "application/cloudevents+json; charset=UTF-8")
+    content_type = ("content-type", b"application/cloudevents+json; charset=UTF-8")
     assert (sent["partition"], sent["headers"]) == (partition, [content_type, ("row", "a")])
     report = Mock(partition=lambda: partition, offset=lambda: offset)
     producer.poll.side_effect = lambda seconds: sent["on_delivery"](None, report)

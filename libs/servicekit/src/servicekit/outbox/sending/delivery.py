@@ -13,9 +13,9 @@ from typing import Any
 from confluent_kafka import KafkaError, KafkaException, Message
 from tinykraft_wire.client.delivery_reports import NO_OFFSET, delivery_error
 
-from servicekit.envelope import CONTENT_TYPE
 from servicekit.outbox import keys
 from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.records import record_of
 from servicekit.outbox.refusals import NO_HISTORY, OF_EVENT, OF_TOPIC, of_exception
 from servicekit.outbox.sending.partitioning import HistoryMissing
 from servicekit.telemetry.events import SendSpan
@@ -84,15 +84,15 @@ class Delivery:
     def _produce(self, rows: Rows, *, is_alone: bool) -> None:
         row = rows[0]
         try:
-            key = keys.for_record(row)
-            partition = self._partition_of(row, key)
-            value = bytes(memoryview(row.value))
-            span = SendSpan(row.topic, value)
+            record = record_of(row)
+            partition = self._partition_of(row, record.key)
+            span = SendSpan(row.topic, bytes(row.value))  # The row has the event's trace context, also if the record is bare.
+            headers = record.headers | dict(self._headers(row)) | dict(span.headers)
             self._producer.produce(
                 row.topic,
-                key=key,
-                value=value,
-                headers=[("content-type", CONTENT_TYPE), *self._headers(row), *span.headers],
+                key=record.key,
+                value=record.value,
+                headers=list(headers.items()),
                 on_delivery=partial(self._on_report, rows, is_alone, span),
                 **({} if partition is None else {"partition": partition}),
             )

@@ -17,7 +17,7 @@ from tinykraft_wire.client.delivery_reports import delivery_error
 from servicekit.consuming import marks, redundant
 from servicekit.consuming.positions import Partition
 from servicekit.envelope import CONTENT_TYPE
-from servicekit.outbox import keys, position_table
+from servicekit.outbox import keys, position_table, records
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.outbox.sending.partitioning import Partitioner
@@ -93,6 +93,8 @@ class BulkSender:
         """Send the unsaved rows whose keys have only redundant events, and return the others, which belong in the outbox."""
         unsent = OutboxEvent.objects.filter(sent_at__isnull=True, key__in={row.key for row in rows})
         outbox_keys = changed_keys | set(unsent.values_list("key", flat=True))
+        # Only the relay sends an event that has headers of its own, or is bare.
+        outbox_keys |= {row.key for row in rows if records.has_options(bytes(row.value))}
         outbox_rows = []
         partition_numbers = {(row.topic, keys.for_record(row)): -1 for row in rows}  # -1 if unknown; the row goes to the outbox
         for topic, key in partition_numbers:

@@ -21,6 +21,7 @@ from servicekit.envelope import BadEvent, parse_object
 from servicekit.outbox import position_table
 from servicekit.outbox.faults import Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
+from servicekit.outbox.records import ATTRIBUTE_PREFIX
 from servicekit.runtime.project import bootstrap_servers, service_name
 from servicekit.upkeep.republishing.reading import Records, records
 from servicekit.upkeep.republishing.tables import Publisher
@@ -135,7 +136,7 @@ class Examiner:
                 raise Found(Fault.OLDER_LOG, f"{name} ends at offset {offsets.stop}, and had reached {position.sent}")
             return
         last_records = self._read({partition: range(position.sent - 1, position.sent)})
-        digests = [position_table.digest(message.value()) for _, message in last_records]
+        digests = [position_table.digest(message.value(), headers_of(message)) for _, message in last_records]
         if digests != [position.digest]:
             raise Found(Fault.OLDER_LOG, f"{name} has another record at offset {position.sent - 1} than was sent")
         self._confirmed[partition] = (offsets.stop, position.sent)
@@ -194,20 +195,28 @@ class Examiner:
                 raise Found(Fault.OLDER_DATABASE, f"the event at {_address(message)} is from another database")
         if not own_records:
             return
-        row_values = dict(OutboxEvent.objects.filter(id__in=[row_id for row_id, _ in own_records]).values_list("id", "value"))
+        rows = OutboxEvent.objects.only("topic", "key", "value").in_bulk([row_id for row_id, _ in own_records])
         # An event must equal its outbox row. A row that is gone must have been sent and pruned, so its id must be at most
         # `highest_sent`. Read that after the rows, so that it covers a row that was sent and pruned in between.
         highest_sent = position_table.standing().highest_sent
         for row_id, message in own_records:
-            is_known = bytes(row_values[row_id]) == message.value() if row_id in row_values else row_id <= highest_sent
+            is_known = _is_record_of(rows[row_id], message) if row_id in rows else row_id <= highest_sent
             if not is_known:
                 raise Found(Fault.OLDER_DATABASE, f"it knows nothing of its event at {_address(message)}")
 
     def _is_of_source(self, message: Message) -> bool:
-        """Return whether this service has published a record, for records from releases that wrote no `outbox` header."""
+        """Return whether this service has published a record, for records that were sent without the `outbox` header."""
+        if (source := dict(headers_of(message)).get(f"{ATTRIBUTE_PREFIX}source")) is not None:  # The value is not the event.
+            return source == self._publisher.source.encode()
         with suppress(BadEvent):
             return parse_object(message.value()).get("source") == self._publisher.source
         return False
+
+
+def _is_record_of(row: OutboxEvent, message: Message) -> bool:
+    if bytes(row.value) == message.value():  # An ordinary event is sent as it is stored, and so is any by a relay up to 1.3.0.
+        return True
+    return position_table.digest_of_row(row) == position_table.digest(message.value(), headers_of(message))
 
 
 def _predates_database(message: Message, standing: LogStanding) -> bool:

@@ -19,7 +19,7 @@ from django.conf import settings
 from django.db.models import Model, QuerySet
 from django.utils.module_loading import import_string
 
-from servicekit.envelope import KINDS, SOURCES
+from servicekit.envelope import KINDS, SOURCES, BadEvent
 from servicekit.outbox.publishing import NewEvent, now
 
 # Popular posts are ranked by their counts (views, likes) at the end of their first day. While that day is less than FIRST_DAYS
@@ -95,6 +95,8 @@ class LoggedPart:
 
 def fact_of(table: "Table", event: NewEvent) -> Fact:
     """Return the fact in a new event, after converting it to the newest schema version, as was done with the log's events."""
+    if not isinstance(event.data, Mapping):
+        raise BadEvent("data", f"a republished event needs a JSON object, found {type(event.data).__name__}")
     kind = KINDS.get(event.type)  # the type's registered schema, whose `upcast` returns (version, data)
     return table.fact(event.type, kind.upcast(event.dataversion, dict(event.data))[1] if kind else event.data)
 
