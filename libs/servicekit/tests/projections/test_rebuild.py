@@ -332,12 +332,12 @@ def test_rebuild_that_cannot_read_the_log_keeps_the_live_projection(
     kafka, topic, diary, store, monkeypatch, messages, cause
 ) -> None:
     def read(consumer, seconds):
-        monkeypatch.setattr(rebuild_module, "TIMEOUT_SECONDS", -1)
+        monkeypatch.setattr("servicekit.consuming.rebuild.TIMEOUT_SECONDS", -1)
         return messages
 
     store.merge("article", "7", lambda _: Change({"events": ["live"]}))
     kafka.send(topic, *posts())
-    monkeypatch.setattr(rebuild_module, "read", read)
+    monkeypatch.setattr("servicekit.consuming.rebuild.read", read)
     with pytest.raises((RebuildFailed, KafkaException), match=cause):
         rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
     assert diary.events("7") == ["live"]

@@ -28,8 +28,9 @@ from urllib.parse import urljoin
 from servicekit.consuming.positions import DependencyDown
 from servicekit.envelope import format_time
 from servicekit.outbox.faults import NOT_EXAMINED, Fault
-from servicekit.projections.reads import may_be_evicted
-from servicekit.projections.store import Change, Document, ProjectionStore, replace_document
+from servicekit.projections.documents import Change, replace_document
+from servicekit.projections.reads import Document, may_be_evicted
+from servicekit.projections.store import ProjectionStore
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 

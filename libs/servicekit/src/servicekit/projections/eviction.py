@@ -17,10 +17,13 @@ from django.conf import settings
 
 from servicekit.consuming.positions import DependencyDown
 from servicekit.projections import reads
+from servicekit.projections.documents import Change, replace_document
+from servicekit.projections.errors import guarded
 from servicekit.projections.generations import Generation
+from servicekit.projections.keys import index_member
 from servicekit.projections.projecting import configured_projection
-from servicekit.projections.reads import Cutoff
-from servicekit.projections.store import Change, Document, ProjectionStore, _guarded, _member, connect, replace_document
+from servicekit.projections.reads import Cutoff, Document
+from servicekit.projections.store import ProjectionStore, connect
 from servicekit.rest.problems import Unavailable
 
 log = logging.getLogger("servicekit.consuming.eviction")
@@ -61,7 +64,7 @@ class EvictingStore(ProjectionStore):
 
     def memory_share(self) -> float:
         """Return the share of `maxmemory` that is used, or 0 if Valkey has no limit."""
-        with _guarded():
+        with guarded():
             memory: Any = self._client.info("memory")
         limit = memory.get("maxmemory")
         return float((memory["used_memory"] - memory.get("mem_not_counted_for_evict", 0)) / limit) if limit else 0.0
@@ -69,21 +72,23 @@ class EvictingStore(ProjectionStore):
     def generations(self) -> list[Self]:
         """Return stores for the live copy of the projection and for a rebuild's copy, or none if a newer release built it."""
         live = self.live_generation()
-        copies = (live, Generation(self._shape, live.number + 1)) if live.shape <= self._shape else ()
-        return [type(self)(self._client, self._name, self._shape, self._apart, generation=generation) for generation in copies]
+        shape, apart = self._format.shape, self._format.apart
+        copies = (live, Generation(shape, live.number + 1)) if live.shape <= shape else ()
+        return [type(self)(self._client, self._keys.name, shape, apart, generation=generation) for generation in copies]
 
     def lowest(self, index: str, skip: int, count: int, keep: int) -> list[tuple[str, int]]:
         """Return up to `count` (id, score) pairs, ascending. The index's `skip` lowest and `keep` highest are left out."""
-        with _guarded():
-            key = f"{self._prefix()}:index:{index}"
+        with guarded():
+            key = self._generations.current_keys().index(index)
             stop = min(skip + count, self._client.zcard(key) - keep)
             entries: Any = self._client.zrange(key, skip, stop - 1, withscores=True) if stop > skip else []
         return [(str(int(member)), int(score)) for member, score in entries]
 
     def highest_id(self, index: str, score: int) -> int:
         """Return the highest id that has exactly this score, or 0."""
-        with _guarded():
-            members: Any = self._client.zrevrangebyscore(f"{self._prefix()}:index:{index}", score, score, 0, 1)
+        with guarded():
+            key = self._generations.current_keys().index(index)
+            members: Any = self._client.zrevrangebyscore(key, score, score, 0, 1)
         return int(members[0]) if members else 0
 
     def evict(
@@ -98,21 +103,19 @@ class EvictingStore(ProjectionStore):
 
         The stored cutoff is raised to `cutoff` atomically. Without `cutoff` it stays, so a later event may start a new document.
         """
-        with _guarded():
-            generation = self._current()
-            prefix = f"{self._name}:{generation}"
-            cutoff_key = f"{prefix}:cutoff:{kind}"
-            keys = [self._document_keys(generation, kind, aggregate_id) for aggregate_id in aggregate_ids]
-            main_keys = [document_keys[0] for document_keys in keys]  # The other keys hold a document's separately stored parts.
+        with guarded():
+            keys = self._generations.current_keys()
+            cutoff_key = keys.cutoff(kind)
+            all_keys = [keys.document(kind, aggregate_id) for aggregate_id in aggregate_ids]
+            main_keys = [its_keys.parts[0] for its_keys in all_keys]  # The other keys hold a document's separately stored parts.
             former_cutoff, *texts = cast("list[str | None]", self._client.mget([cutoff_key, *main_keys]))
             documents = []
-            for aggregate_id, document_keys, text, document in zip(aggregate_ids, keys, texts, reads.parse(texts), strict=True):
+            for aggregate_id, its_keys, text, document in zip(aggregate_ids, all_keys, texts, reads.parse(texts), strict=True):
                 if document is not None and can_go(document):
-                    document_keys.append(f"{prefix}:{generation.key('event', kind, aggregate_id)}")  # Its last event's offset.
-                    document_keys.append(self._entries_key(generation, kind, aggregate_id))
+                    to_delete = [*its_keys.parts, its_keys.address, its_keys.entries]
                     # Replacing the document with an empty one yields the names of all indexes that list it.
-                    indexes = [f"{prefix}:index:{index}" for index in replace_document(change, document, {}).places]
-                    documents.append({"keys": document_keys, "text": text, "indexes": indexes, "member": _member(aggregate_id)})
+                    indexes = [keys.index(index) for index in replace_document(change, document, {}).places]
+                    documents.append({"keys": to_delete, "text": text, "indexes": indexes, "member": index_member(aggregate_id)})
             if not documents:
                 return 0
             if cutoff is not None and (stored_cutoff := Cutoff.parse(former_cutoff)):
@@ -127,19 +130,19 @@ class EvictingStore(ProjectionStore):
 
     def mark_full(self) -> None:
         """Tell readers for the next FULL_SECONDS that the consumer may be unable to write (`ReadResult.is_full`)."""
-        with _guarded():
-            self._client.eval(_MARK_FULL, 1, f"{self._name}:full", FULL_SECONDS)
+        with guarded():
+            self._client.eval(_MARK_FULL, 1, self._keys.full, FULL_SECONDS)
 
     def stale(self, kind: str, count: int) -> dict[str, float]:
         """Return the ids whose events were skipped because they were evicted, each with the time of the skip, oldest first."""
-        with _guarded():
-            entries: Any = self._client.zrange(f"{self._prefix()}:stale:{kind}", 0, count - 1, withscores=True)
+        with guarded():
+            entries: Any = self._client.zrange(self._generations.current_keys().stale(kind), 0, count - 1, withscores=True)
         return dict(entries)
 
     def mark_fresh(self, kind: str, stale: Mapping[str, float]) -> None:
         """Forget what `stale` has returned, except for the ids that have missed another event since."""
-        with _guarded():
-            self._client.eval(_MARK_FRESH, 1, f"{self._prefix()}:stale:{kind}", json.dumps(stale))
+        with guarded():
+            self._client.eval(_MARK_FRESH, 1, self._generations.current_keys().stale(kind), json.dumps(stale))
 
 
 class Policy(Protocol):

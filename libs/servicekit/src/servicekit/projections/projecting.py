@@ -1,5 +1,6 @@
 """Declares a projection (a read model in Valkey): a JSON document per subject, such as an article, and a handler per event type.
 
+`Projecting` wraps the handler of each event in an `Effect`, and `writing` runs those in a transaction.
 This module does not import the Kafka client, so that processes that only read a projection need not load it.
 """
 
@@ -15,10 +16,13 @@ from servicekit.consuming.groups import ConsumerGroup
 from servicekit.consuming.positions import BatchRefused, Partition, Step
 from servicekit.correlation import correlated
 from servicekit.envelope import KINDS, Envelope
-from servicekit.projections.store import Change, Document, ProjectionStore, Tell, _Effect, connect, replace_document
+from servicekit.projections.documents import Change, Tell, replace_document
+from servicekit.projections.reads import Document
+from servicekit.projections.store import ProjectionStore, connect
+from servicekit.projections.writing import Effect
 
-# Returns the document after an event, given the one before it. For a subject's first event it gets an empty document.
 Handler = Callable[[Document, Envelope], Document]
+"""Returns the document after an event, given the one before it. For a subject's first event it gets an empty document."""
 
 
 @dataclass(frozen=True)
@@ -81,36 +85,56 @@ class Projecting:
         self._projection = projection
 
     def apply(self, step: Step, envelope: Envelope) -> None:
-        effect = self._effect(step, envelope)
-        assert effect.step is not None and effect.event_ms is not None
-        # A subclass of the store may override `apply` without the parameter `needs`.
-        options = {} if self._projection.entry_keys is None else {"needs": effect.needs}
-        kind, aggregate_id = effect.aggregate
-        self.store.apply(effect.step, kind, aggregate_id, effect.decide, effect.event_ms, **options)
+        """Apply one event, as a batch of one. `step` may also cover skipped records before and after the event."""
+        effect = self._effect(_ending_with(envelope, step), envelope)
+        if _overrides_apply(self.store):
+            self._apply_through_store(step, effect)
+        else:
+            self.store.writer.apply([step], [effect])
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         """Apply events that were read from Kafka, in their order and in one transaction. Each partition has one of `steps`."""
-        if type(self).apply is not Projecting.apply or getattr(type(self.store), "apply", None) is not ProjectionStore.apply:
+        if type(self).apply is not Projecting.apply or _overrides_apply(self.store):
             raise BatchRefused  # A subclass that overrides `apply` has to see every event.
-        self.store._apply_all(steps, [self._effect(_step_over(envelope), envelope) for envelope in envelopes])
+        self.store.writer.apply(steps, [self._effect(_step_over(envelope), envelope) for envelope in envelopes])
 
-    def _effect(self, step: Step, envelope: Envelope) -> _Effect:
-        handler = self._projection.handlers[envelope.type]
+    def _effect(self, step: Step, envelope: Envelope) -> Effect:
+        """Describe what an event does. The writer calls `decide` with the stored document, inside its transaction."""
+        handler, entry_keys = self._projection.handlers[envelope.type], self._projection.entry_keys
 
         def decide(document: Document | None) -> Change | None:
             with correlated(envelope.correlationid):
                 after = handler(document or {}, envelope)
             return None if after == document else replace_document(self._projection.change, document, after)
 
-        def needs(document: Document) -> Iterable[str]:
-            return self._projection.entry_keys(document, envelope) if self._projection.entry_keys is not None else ()
-
+        needs = None if entry_keys is None else lambda document: entry_keys(document, envelope)
         if envelope.republished is not None:  # The event only repeats the publisher's current state.
             step = replace(step, is_restated=True)
         if self._projection.describe is not None:
             step = replace(step, event=self._projection.describe(envelope))
         aggregate = (KINDS[envelope.type].subject, envelope.subject)
-        return _Effect(aggregate, decide, step, int(envelope.time.timestamp() * 1000), needs)
+        return Effect(aggregate, decide, step, int(envelope.time.timestamp() * 1000), needs)
+
+    def _apply_through_store(self, step: Step, effect: Effect) -> None:
+        """Give the event to a store that overrides `apply`, which takes the end of its step for the event's address."""
+        assert effect.step is not None and effect.event_ms is not None
+        options = {} if effect.needs is None else {"needs": effect.needs}  # The override may lack this parameter.
+        kind, aggregate_id = effect.aggregate
+        self.store.apply(effect.step, kind, aggregate_id, effect.decide, effect.event_ms, **options)
+        if effect.step.next < step.next:
+            self.store.skip(replace(step, expected=effect.step.next))
+
+
+def _overrides_apply(store: ProjectionStore) -> bool:
+    """Return whether a subclass, a wrapper or a test has replaced the store's `apply`."""
+    return getattr(store.apply, "__func__", None) is not ProjectionStore.apply
+
+
+def _ending_with(envelope: Envelope, step: Step) -> Step:
+    """Return the step without the skipped records after the event."""
+    if envelope.offset is not None and step.expected <= envelope.offset < step.next - 1:
+        return replace(step, next=envelope.offset + 1)
+    return step
 
 
 def _step_over(envelope: Envelope) -> Step:
@@ -130,7 +154,7 @@ def find_projection() -> DocumentProjection | None:
 
 
 def configured_projection() -> DocumentProjection:
-    """Return the service's projection. Raises ImproperlyConfigured if it has none."""
+    """Return the `projection` of the service's `AppConfig`. Raises ImproperlyConfigured if it has none."""
     projection = find_projection()
     if projection is None:
         raise ImproperlyConfigured("the service has no projection; set `projection` of its AppConfig to a DocumentProjection")

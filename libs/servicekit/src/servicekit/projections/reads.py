@@ -4,7 +4,7 @@ A Lua script finds the live generation, the ids on a page of an index, their doc
 returns one string: a JSON header and the stored documents, joined by SEPARATOR.
 
 A generation is one build of the projection, and its shape is the version of its document format (see `generations`). An index is
-a sorted set of ids. `store` writes all of these.
+a sorted set of ids. `writing` stores all of these.
 """
 
 import hashlib
@@ -27,7 +27,7 @@ from servicekit.projections.generations import Generation
 
 # A JSON object. It is `Any`, like the result of `json.loads`, so that a service can treat it as a `TypedDict` of its own.
 Document: TypeAlias = Any
-# `ProjectionStore.read` builds the script's argument, `ask`. It has either `ids`, or an `index` with the fields of a `Ranking`.
+# `Queries.read` builds the script's argument, `ask`. It has either `ids`, or an `index` with the fields of a `Ranking`.
 # `name` is the key prefix, `kind` the documents' type (such as "article"), and `fresh` the generation to use if none is live yet.
 # `field` and `other` are a `Reference`'s field and kind. `parts` names large fields of a document that have keys of their own.
 # `entries` names entries to read of each document (see `entries`), and `extra_key` is any one key to read along.
@@ -190,6 +190,7 @@ class Cutoff:
 
 
 def may_be_evicted(aggregate_id: str, cutoff: Cutoff | None) -> bool:
+    """Return whether a missing document may have been evicted to save memory. `cutoff` is that of a `ReadResult`."""
     return cutoff is not None and int(aggregate_id) < cutoff.id
 
 

@@ -21,8 +21,8 @@ def make_consumer() -> GroupConsumer:
 def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStore) -> bool:
     """Return whether the projection has applied all events that were in the log when this call began.
 
-    It waits up to `log_ends.TIMEOUT_SECONDS` for the consumer to get there.
-    Returns False if the end offsets are not available.
+    It waits up to `log_ends.TIMEOUT_SECONDS` for the consumer to get there, and returns False if the end offsets are not
+    available. Importing this function loads the Kafka client.
     """
     consumer = log_ends.reader(bootstrap_servers, "comparison")
     try:

@@ -1,0 +1,64 @@
+"""Tests how `Projecting` hands events to a real Valkey, also when their offsets have gaps.
+
+A `Step` moves a partition's position (its next offset). A document's address is where in Kafka its last event is.
+"""
+
+import inspect
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from event_histories import posts
+from servicekit.consuming import Step
+from servicekit.projections import Change, DocumentProjection, ProjectionStore, projecting
+from servicekit.projections.store import connect
+
+PARTITION = ("events", 0)
+
+
+class OverridingStore(ProjectionStore):
+    def apply(self, step, kind, aggregate_id, decide, event_ms):
+        super().apply(step, kind, aggregate_id, decide, event_ms)
+
+
+def event_at(offset, subject):
+    return replace(posts(1)[0], subject=subject, topic="events", partition=0, offset=offset)
+
+
+def bound_to(store, handler=lambda document, event: {"id": event.id}):
+    store.begin([PARTITION])
+    return DocumentProjection(2, {posts(1)[0].type: handler}, Change).into(store)
+
+
+def addresses(store, *subjects):
+    return [found.event for found in store.read("article", subjects).found]
+
+
+@pytest.mark.parametrize("store_class", [ProjectionStore, OverridingStore])
+@pytest.mark.parametrize(("offset", "address"), [(0, 0), (4, 4), (8, 8), (None, 8)])
+def test_step_may_cover_skipped_records_around_its_event(valkey_server, name, store_class, offset, address) -> None:
+    store = store_class(connect(valkey_server.url), name)
+    bound_to(store).apply(Step(*PARTITION, 0, 9), event_at(offset, "7"))
+    assert addresses(store, "7") == [(*PARTITION, address)]
+    assert store.positions([PARTITION]) == {PARTITION: 9}
+
+
+def test_events_of_a_batch_need_not_be_consecutive(store) -> None:
+    bound_to(store).apply_all([Step(*PARTITION, 0, 9)], [event_at(2, "7"), event_at(5, "8")])
+    assert addresses(store, "7", "8") == [(*PARTITION, 2), (*PARTITION, 5)]
+    assert store.positions([PARTITION]) == {PARTITION: 9}
+
+
+def test_one_event_and_a_batch_reach_the_handler_by_the_same_path(store) -> None:
+    paths = []
+
+    def note_path(document, event):
+        frames = [frame for frame in inspect.stack(0) if Path(frame.filename).parent == Path(projecting.__file__).parent]
+        paths.append([(Path(frame.filename).name, frame.function) for frame in frames[:-1]])  # Without the entry point.
+        return {"id": event.id}
+
+    projection = bound_to(store, note_path)
+    projection.apply(Step(*PARTITION, 0, 1), event_at(0, "7"))
+    projection.apply_all([Step(*PARTITION, 1, 3)], [event_at(1, "8"), event_at(2, "9")])
+    assert paths == [paths[0]] * 3
+    assert {file for file, _ in paths[0]} == {"projecting.py", "writing.py"}
