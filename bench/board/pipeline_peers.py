@@ -20,8 +20,7 @@ import redis
 from confluent_kafka import Consumer
 from django.conf import settings
 from servicekit.envelope import UnknownType, decode
-from servicekit.projections.projecting import configured_projection
-from servicekit.projections.store import replace_document
+from servicekit.projections import configured_projection, replace_document
 
 BATCH_RECORDS = 200  # As in the worker.
 Record = tuple[str, int, int, bytes]  # The topic, partition, offset and value.

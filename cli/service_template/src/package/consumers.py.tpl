@@ -7,8 +7,7 @@ from board_events import article
 from board_events.topics import ARTICLE_TOPIC
 from django.conf import settings
 from servicekit.envelope import Envelope
-from servicekit.inbox import InboxGroup
-from servicekit.inbox.rebuilding import rebuild_of
+from servicekit.inbox import InboxGroup, rebuild_of
 
 from $package.models import Article
 

@@ -9,5 +9,5 @@ from $package import api
 urlpatterns = [
     path("v1/articles", declare(Rule.POSTS, api.articles)),
     # The console calls this one to handle a dead letter again.
-    path("v1/replays", declare(Rule.STAFF, ReplaysView.as_view(make_projection="servicekit.inbox.handling.make_inbox"))),
+    path("v1/replays", declare(Rule.STAFF, ReplaysView.as_view(make_projection="servicekit.inbox.make_inbox"))),
 ]

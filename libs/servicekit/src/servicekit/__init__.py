@@ -1,6 +1,7 @@
 """A transactional outbox and inbox for Django over Kafka, and the infrastructure that the board's services share.
 
-The public API: what `servicekit.outbox`, `servicekit.inbox`, `servicekit.consuming` and `servicekit.envelope` list in `__all__`.
+The public API is what `outbox`, `inbox`, `consuming`, `projections` and `envelope` list in `__all__`, and the few modules of
+optional features that their docstrings name.
 """
 
 from tinykraft_wire.aliases import install

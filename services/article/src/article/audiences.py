@@ -16,8 +16,8 @@ from django.conf import settings
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from servicekit.db.plain_sql import places, rows
+from servicekit.outbox import unit_of_work
 from servicekit.outbox.changes import changes as change_notes
-from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.problems import FieldConflict, NotFound, Unavailable
 from servicekit.runtime import change_feed
 

@@ -13,7 +13,7 @@ from board_rules.decisions.models import Decision
 from board_rules.reading.policy import EVERYBODY
 from servicekit.envelope import format_time
 from servicekit.ids import is_imported
-from servicekit.outbox.publishing import NewEvent
+from servicekit.outbox import NewEvent
 
 from article.models import Article, Tombstone
 

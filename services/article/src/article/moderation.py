@@ -8,7 +8,7 @@ the caller is not staff, and raises NotFound if there is no such article.
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from django.core.exceptions import PermissionDenied
-from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.outbox import now, publish, unit_of_work
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict
 

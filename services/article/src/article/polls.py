@@ -9,8 +9,8 @@ from board_events.fields import Poll
 from django.db import transaction
 from servicekit.correlation import correlated
 from servicekit.envelope import format_time
+from servicekit.outbox import now, publish
 from servicekit.outbox.changes import changes
-from servicekit.outbox.publishing import now, publish
 from servicekit.rest.problems import FieldConflict
 
 from article import events

@@ -24,8 +24,8 @@ from rest_framework import status
 from rest_framework.exceptions import APIException
 from servicekit.db import plain_sql
 from servicekit.ids.generator import next_id
+from servicekit.outbox import now, publish, unit_of_work
 from servicekit.outbox.idempotency import claim, claim_edit
-from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest import etags
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound

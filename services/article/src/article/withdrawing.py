@@ -8,7 +8,7 @@ import time
 
 from django.conf import settings
 from django.core.exceptions import PermissionDenied
-from servicekit.outbox.publishing import unit_of_work
+from servicekit.outbox import unit_of_work
 from servicekit.rest.identity import Caller
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import NotFound, Unavailable

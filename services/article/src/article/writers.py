@@ -9,7 +9,7 @@ from board_rules.decisions import log
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from servicekit.ids import is_imported
-from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.outbox import publish, unit_of_work
 from servicekit.rest.identity import Caller
 
 from article import audiences, events, polls

@@ -10,7 +10,7 @@ from board_events.fields import comment_texts
 from board_rules.decisions.models import Decision
 from servicekit.envelope import format_time
 from servicekit.ids import is_imported
-from servicekit.outbox.publishing import NewEvent
+from servicekit.outbox import NewEvent
 
 from comment.models import Comment, Thread
 

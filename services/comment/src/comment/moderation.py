@@ -6,7 +6,7 @@ Each function is one transaction, which saves the change, the entry in the moder
 
 from board_rules.decisions import log
 from django.core.exceptions import PermissionDenied
-from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.outbox import now, publish, unit_of_work
 from servicekit.rest.identity import Caller
 
 from comment import events

@@ -7,8 +7,8 @@ from board_rules.posting import limits
 from django.core.exceptions import PermissionDenied
 from servicekit.ids import is_imported
 from servicekit.ids.generator import next_id
+from servicekit.outbox import now, publish, unit_of_work
 from servicekit.outbox.idempotency import claim, claim_edit, find_earlier
-from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest import etags
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound

@@ -8,7 +8,7 @@ from board_events import article, comment
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.envelope import Envelope
 from servicekit.ids import made_at
-from servicekit.projections.projecting import DocumentProjection, Handler
+from servicekit.projections import DocumentProjection, Handler
 
 from popular import consumers, selectors
 from popular.documents import Document

@@ -9,10 +9,8 @@ from typing import Any, NamedTuple
 
 from board_rules.reading.lag import ARTICLE_SERVICE, current_articles, is_behind
 from board_rules.reading.policy import UNRESTRICTED, Scope
-from servicekit.consuming.positions import DependencyDown, Partition
-from servicekit.projections.projecting import configured_projection, live_store
-from servicekit.projections.reads import Ranking
-from servicekit.projections.store import ProjectionStore
+from servicekit.consuming import DependencyDown, Partition
+from servicekit.projections import ProjectionStore, Ranking, configured_projection, live_store
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
 from popular import projection, scoring

@@ -5,11 +5,9 @@ from functools import partial
 
 from celery import shared_task
 from django.conf import settings
-from servicekit.consuming.positions import DependencyDown
+from servicekit.consuming import DependencyDown
+from servicekit.projections import Change, configured_projection, is_read, live_store
 from servicekit.projections.comparing import Comparison, OwnerEndpoint
-from servicekit.projections.projecting import configured_projection, live_store
-from servicekit.projections.store import Change
-from servicekit.projections.worker import is_read
 from servicekit.rest.neighbours import Neighbours
 
 from popular import projection

@@ -12,8 +12,8 @@ from contextvars import copy_context
 from typing import cast
 
 from django.conf import settings
-from servicekit.consuming.positions import DependencyDown
-from servicekit.projections.store import Change, ProjectionStore
+from servicekit.consuming import DependencyDown
+from servicekit.projections import Change, ProjectionStore
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.circuit_breaker import CircuitBreaker

@@ -4,7 +4,7 @@ from typing import Any
 
 from board_events import comment
 from servicekit.envelope import Envelope
-from servicekit.projections.projecting import DocumentProjection, Handler
+from servicekit.projections import DocumentProjection, Handler
 
 from read_view import consumers
 from read_view.documents import Document

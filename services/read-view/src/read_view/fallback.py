@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from servicekit.projections.reads import Cutoff, Found, ReadResult, may_be_evicted
+from servicekit.projections import Cutoff, Found, ReadResult, may_be_evicted
 from servicekit.rest.problems import Unavailable
 
 from read_view import projection

@@ -10,7 +10,7 @@ from typing import Any, Final, TypedDict, cast
 
 from board_events import article
 from servicekit.envelope import Envelope
-from servicekit.projections.reads import Found
+from servicekit.projections import Found
 
 from read_view.documents import Counter, Document
 

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from django.conf import settings
-from servicekit.projections.store import Change, ProjectionStore, replace_document
+from servicekit.projections import Change, ProjectionStore, replace_document
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import FULL, SHORT
 from servicekit.rest.problems import Unavailable

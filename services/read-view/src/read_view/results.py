@@ -13,10 +13,8 @@ from typing import Any, Self, TypeGuard
 
 from board_rules.reading.lag import ARTICLE_SERVICE, is_behind
 from board_rules.reading.policy import UNRESTRICTED, Scope
-from servicekit.consuming.positions import DependencyDown
-from servicekit.projections.projecting import configured_projection, live_store
-from servicekit.projections.reads import Found, Ranking, ReadResult, Reference
-from servicekit.projections.store import ProjectionStore
+from servicekit.consuming import DependencyDown
+from servicekit.projections import Found, ProjectionStore, Ranking, ReadResult, Reference, configured_projection, live_store
 from servicekit.rest.fields import ID
 from servicekit.rest.problems import Unavailable
 

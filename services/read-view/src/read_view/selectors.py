@@ -19,7 +19,7 @@ from board_rules import like_versions
 from board_rules.reading.policy import Scope
 from rest_framework import status
 from rest_framework.exceptions import APIException
-from servicekit.projections.reads import ReadResult, may_be_evicted
+from servicekit.projections import ReadResult, may_be_evicted
 from servicekit.rest.problems import NotFound, Unavailable
 
 from read_view import fallback, likers, projection

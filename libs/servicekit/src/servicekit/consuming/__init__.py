@@ -3,9 +3,9 @@
 An event's effect and the position (the next offset to read) are written in one transaction. So the store, and not Kafka's
 committed offset, says where reading continues. A `ConsumerGroup` collects the handlers. For JSON documents in Valkey, give them
 to `servicekit.projections`. For a store of your own, implement `Projection` and `Positions`, and run a `GroupConsumer`.
-For rows of Django models, use `servicekit.inbox`.
+For rows of Django models, use `servicekit.inbox`. The module `replay_api`, which serves `POST /v1/replays`, is public too.
 
-To follow an event through the code, read the modules `positions`, `runner`, `projecting` and `store` in this order.
+To follow an event through the code, read the modules `positions`, `runner` and `applying` in this order.
 """
 
 from typing import TYPE_CHECKING
@@ -19,6 +19,7 @@ __all__ = [
     "DocumentProjection",
     "Found",
     "GroupConsumer",
+    "Partition",
     "PositionMoved",
     "Positions",
     "Projection",
@@ -37,7 +38,7 @@ __all__ = [
 
 if TYPE_CHECKING:
     from servicekit.consuming.groups import ConsumerGroup
-    from servicekit.consuming.positions import DependencyDown, PositionMoved, Positions, Projection, Step
+    from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Positions, Projection, Step
     from servicekit.consuming.rebuild import Rebuild, RebuildFailed, Rebuilt
     from servicekit.consuming.retries import RetryLater, RetryPolicy
     from servicekit.consuming.runner import GroupConsumer
@@ -57,7 +58,7 @@ else:
     __getattr__ = lazy_exports(
         __name__,
         groups="ConsumerGroup",
-        positions="DependencyDown PositionMoved Positions Projection Step",
+        positions="DependencyDown Partition PositionMoved Positions Projection Step",
         rebuild="Rebuild RebuildFailed Rebuilt",
         retries="RetryLater RetryPolicy",
         runner="GroupConsumer",

@@ -8,11 +8,18 @@ from typing import TYPE_CHECKING
 
 from servicekit._exports import lazy_exports
 
-__all__ = ["InboxGroup", "RetryLater", "handles", "progressed"]
+__all__ = ["InboxGroup", "RetryLater", "handles", "make_inbox", "progressed", "rebuild_of"]
 
 if TYPE_CHECKING:
     from servicekit.inbox.groups import InboxGroup
-    from servicekit.inbox.handling import RetryLater, handles
+    from servicekit.inbox.handling import RetryLater, handles, make_inbox
     from servicekit.inbox.positions import progressed
+    from servicekit.inbox.rebuilding import rebuild_of
 else:
-    __getattr__ = lazy_exports(__name__, groups="InboxGroup", handling="RetryLater handles", positions="progressed")
+    __getattr__ = lazy_exports(
+        __name__,
+        groups="InboxGroup",
+        handling="RetryLater handles make_inbox",
+        positions="progressed",
+        rebuilding="rebuild_of",
+    )

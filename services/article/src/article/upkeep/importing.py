@@ -10,7 +10,7 @@ from typing import Any
 from board_events.fields import OPTIONAL_POST_TEXTS, POST_ATTRIBUTES
 from rest_framework import serializers
 from servicekit.ids import is_imported
-from servicekit.outbox.publishing import publish_all, unit_of_work
+from servicekit.outbox import publish_all, unit_of_work
 from servicekit.rest.fields import IdField
 
 from article import audiences, events

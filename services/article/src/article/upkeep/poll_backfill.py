@@ -9,7 +9,7 @@ On a board that never had such events, the table is empty from the start.
 import threading
 
 from django.db import connections
-from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.outbox import publish, unit_of_work
 from servicekit.runtime.periodic import Periodic
 
 from article import audiences, events, selectors

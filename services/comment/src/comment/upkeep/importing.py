@@ -9,7 +9,7 @@ from typing import Any
 from django.core.exceptions import PermissionDenied
 from rest_framework import serializers
 from servicekit.ids import is_imported
-from servicekit.outbox.publishing import publish, publish_all, unit_of_work
+from servicekit.outbox import publish, publish_all, unit_of_work
 from servicekit.rest.fields import IdField
 from servicekit.rest.identity import Caller
 

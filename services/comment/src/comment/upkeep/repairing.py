@@ -9,7 +9,7 @@ from typing import Any
 from django.db.models import F
 from rest_framework import serializers
 from servicekit.ids import IMPORT_MARK, IMPORT_STEP, is_imported
-from servicekit.outbox.publishing import publish, unit_of_work
+from servicekit.outbox import publish, unit_of_work
 from servicekit.rest.fields import IdField
 from servicekit.rest.problems import NotFound
 from servicekit.upkeep.importing import BATCH, StoredText

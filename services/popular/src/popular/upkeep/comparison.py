@@ -9,8 +9,8 @@ from datetime import date
 from typing import Any
 from zoneinfo import ZoneInfo
 
+from servicekit.projections import Change
 from servicekit.projections.comparing import OwnerResponses
-from servicekit.projections.store import Change
 
 from popular import people, projection
 from popular.documents import CountedPart, DailyCount, Document, Total, current_of, days_of, newest, with_days

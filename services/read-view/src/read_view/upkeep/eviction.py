@@ -10,9 +10,8 @@ from functools import partial
 from typing import Any
 
 from django.conf import settings
+from servicekit.projections import Change, Cutoff, replace_document
 from servicekit.projections.eviction import EvictingStore, Evictor
-from servicekit.projections.reads import Cutoff
-from servicekit.projections.store import Change, replace_document
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
