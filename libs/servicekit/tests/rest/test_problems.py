@@ -139,6 +139,12 @@ def test_unacceptable_accept_header_gets_406(client: Client) -> None:
     problem(client.get("/v1/things", headers={"Accept": "image/png"}), 406)
 
 
+@pytest.mark.parametrize("media_type", ["application/json", "application/problem+json", "Application/Problem+JSON"])
+@pytest.mark.parametrize("parameters", ["", "; charset=utf-8", ";Charset=UTF-8;q=0.5", ";q=high"])
+def test_case_and_parameters_of_an_accepted_type_do_not_matter(client: Client, media_type: str, parameters: str) -> None:
+    assert client.get("/v1/things", headers={"Accept": f"image/png, {media_type}{parameters}"}).status_code == 200
+
+
 @pytest.mark.parametrize(
     "path", ["/", "/v1/nothing", "/v1/things/", "/v1/things/0", "/v1/things/seven", f"/v1/things/{2**63}", "/%00"]
 )

@@ -188,6 +188,30 @@ def test_a_stream_may_be_asked_for_with_a_charset() -> None:
     assert "items" in Client().get("/v1/changes", headers={"Accept": "*/*"}).json()
 
 
+@pytest.mark.parametrize(
+    ("accept", "content_type"),
+    [
+        ("TEXT/Event-Stream; Charset=Utf-8", "text/event-stream"),
+        ('text/event-stream; charset="utf-8"; version=1', "text/event-stream"),
+        ("text/event-stream; title*=unknown''x", "text/event-stream"),
+        ("text/*;charset=utf-8", "text/event-stream"),
+        ("application/json;q=0.5, text/event-stream;charset=utf8 ; Q=0.6", "text/event-stream"),
+        ("application/json;q=0, */*", "text/event-stream"),
+        ("*/*, text/event-stream", "text/event-stream"),
+        ("text/event-stream, application/json", "text/event-stream"),
+        ("application/json, text/event-stream", "application/json"),
+        ("application/json; charset=utf-8", "application/json"),
+        ("application/json; charset=utf-8, text/event-stream;q=0.5", "application/json"),
+        ("text/event-stream;q=0.5, */*", "application/json"),
+        ("*/*;charset=utf-8", "application/json"),
+        ("text/event-stream;q=0", "application/problem+json"),
+        ("text/html", "application/problem+json"),
+    ],
+)
+def test_only_types_and_weights_choose_between_a_stream_and_json(accept: str, content_type: str) -> None:
+    assert Client().get("/v1/changes", headers={"Accept": accept})["Content-Type"] == content_type
+
+
 @pytest.mark.parametrize("cause", ["expiry", "revocation", "unknown revocations", "private board", "shutdown"])
 def test_an_idle_stream_ends_with_its_access(mina: User, site: Site, monkeypatch: pytest.MonkeyPatch, cause: str) -> None:
     monkeypatch.setattr(identity, "CLOCK_SKEW", timedelta(hours=1))

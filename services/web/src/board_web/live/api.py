@@ -14,7 +14,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest.fields import IdField
 from servicekit.rest.identity import reader_of
-from servicekit.rest.negotiation import ProblemAwareNegotiation
+from servicekit.rest.negotiation import ProblemAwareNegotiation, preferred_type
 
 from board_web.accounts.callers import account_of
 from board_web.live import following
@@ -22,8 +22,6 @@ from board_web.live import following
 EVENT_STREAM = "text/event-stream"
 LAST_EVENT_ID = "Last-Event-ID"
 _JSON = "application/json"
-# Django matches these with a range that has no parameter too, but it compares a parameter's value exactly.
-_STREAM_TYPES = (f"{EVENT_STREAM};charset=utf-8", f"{EVENT_STREAM};charset=UTF-8")
 _EXAMPLE_STREAM = """event: position
 id: 5f0c2a9e41d7b368-79031562-3b1871dd
 data: {}
@@ -120,4 +118,4 @@ class ChangesView(APIView):
 
 def _wants_stream(request: Request) -> bool:
     """Return whether the client prefers a stream. One that accepts anything would probably wait for the response to end."""
-    return request.get_preferred_type([_JSON, *_STREAM_TYPES]) in _STREAM_TYPES
+    return preferred_type(request, [_JSON, EVENT_STREAM]) == EVENT_STREAM
