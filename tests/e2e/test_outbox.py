@@ -26,7 +26,7 @@ from confluent_kafka.admin import AdminClient
 from peers.valkey import valkey
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
-from wheels import ROOT, TIMEOUT_S, build, foreign_environment, install, must, run
+from wheels import ROOT, TIMEOUT_S, build, foreign_environment, install, must, pip, run
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/outbox.md"
 # A listing of the guide: a file name in backticks, followed by a diff block.
@@ -67,6 +67,16 @@ with unit_of_work():
     publish(NewEvent("order.paid", 3, {}, topic="orders"))
 """
 DJANGO_6 = "6.1.4"
+# The oldest redis-py that the library allows, a Celery whose extra `redis` allows no newer one, and the kombu of its time.
+OLD_PINS = {"celery": "5.3.4", "kombu": "5.3.4", "redis": "4.6.0"}
+# It ends normally only if the relay's kind of listener has got a writer's wake-up through Valkey.
+WAKE = """
+from servicekit.outbox.waking import WakeupListener, wake_relay
+
+listener = WakeupListener()
+while not listener.wait(0.1):
+    wake_relay()
+"""
 # A Celery app as Celery's own guide for Django makes it, and a task with a route.
 CELERY = {
     "shop/celery.py": """
@@ -288,3 +298,32 @@ def test_guide_works_with_django_6_and_the_projects_own_celery_app(newer_python:
             assert worker.wait(TIMEOUT_S) == 0
     assert sorted(shop.parcels()) == ["red", "tea"]
     assert [event["data"] for event in shop.events()] == [{"item": "tea"}]
+
+
+def test_guide_works_with_the_oldest_redis_client_and_its_celery(kafka: str, tmp_path: Path) -> None:
+    must(tmp_path, sys.executable, "-m", "venv", "--without-pip", "venv")
+    python, project, pins = tmp_path / "venv/bin/python", tmp_path / "project", (ROOT / "constraints.txt").read_text("utf-8")
+    for name, version in OLD_PINS.items():
+        pins = re.sub(rf"(?m)^{name}==.*", f"{name}=={version}", pins)
+    (tmp_path / "constraints.txt").write_text(pins)
+    packages = ("celery[redis]", *build(tmp_path, "libs/servicekit"))
+    must(tmp_path, *pip(python), "install", "-q", "--no-compile", "-c", "constraints.txt", *packages)
+    project.mkdir()
+    shop = Shop(project, python, kafka)
+    shop.apply(PAGE.read_text("utf-8"))
+    with valkey(tmp_path) as redis:
+        for name, text in CELERY.items():
+            (project / name).write_text(text.format(broker=redis.url))
+        with (project / "shop/settings.py").open("a") as settings:
+            settings.write(f"\nVALKEY_URL = {redis.url!r}\n")
+        shop.manage("migrate")
+        shop.manage("shell", "-c", WAKE)
+        assert shop.place("tea") == 0
+        shop.manage("shell", "-c", ENQUEUE)
+        celery = (python, "-m", "celery", "-A", "shop", "worker", "-P", "solo", "-Q", "wrapping", "--without-mingle")
+        with shop.worker() as worker, shop.worker(*celery):
+            wait_until(lambda: worker.poll() is not None or len(shop.parcels()) >= 2, "both parcels", TIMEOUT_S)
+            worker.send_signal(signal.SIGTERM)
+            assert worker.wait(TIMEOUT_S) == 0, (project / "worker.log").read_text()
+    assert sorted(shop.parcels()) == ["red", "tea"]
+    assert "Traceback" not in (project / "worker.log").read_text()

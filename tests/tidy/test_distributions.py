@@ -112,6 +112,12 @@ def test_servicekit_carries_the_transport_and_needs_celery_only_with_its_extra()
     assert not {"celery", "kombu"} & {Requirement(text).name for text in bundle.requirements}
 
 
+@pytest.mark.parametrize("newest_allowed", ["4.6.0", "5.2.1", "5.3.1"], ids=["celery 5.3.4", "celery 5.5.3", "celery 5.4.0"])
+def test_servicekit_allows_the_redis_client_of_celery(newest_allowed: str) -> None:
+    (redis,) = [found for found in map(Requirement, collect(ROOT / "libs/servicekit").requirements) if found.name == "redis"]
+    assert newest_allowed in redis.specifier
+
+
 @pytest.mark.ci
 def test_new_service_is_bundled_into_the_root_automatically(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     checkout = copy_sources(tmp_path)
