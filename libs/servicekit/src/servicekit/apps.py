@@ -8,7 +8,7 @@ from django.core.signals import request_started
 from django.db import connections
 from django.db.models.signals import pre_migrate
 
-from servicekit import checks
+from servicekit import checks, database_checks
 from servicekit.app_config import ServiceConfig
 from servicekit.rest.startup import start_before_request
 
@@ -18,6 +18,8 @@ class ServicekitConfig(ServiceConfig):
 
     def ready(self) -> None:
         register(checks.check_hooks, checks.TAG)
+        register(database_checks.check_vendors, database_checks.TAG)
+        register(database_checks.check_table_names, database_checks.TAG)
         pre_migrate.connect(_lift_statement_timeout, dispatch_uid="servicekit")
         request_started.connect(start_before_request, dispatch_uid="servicekit")
 

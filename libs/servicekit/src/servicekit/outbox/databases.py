@@ -23,6 +23,8 @@ from django.db.transaction import TransactionManagementError
 from django.dispatch import receiver
 
 SETTING = "OUTBOX_DATABASES"
+# The values of `connection.vendor` on which the SQL of the outbox and the inbox works. Backends such as PostGIS inherit theirs.
+VENDORS = ("sqlite", "postgresql")
 
 
 @cache
@@ -62,6 +64,7 @@ def of_transaction(using: str | None, what: str, *, is_needed: bool = True, func
     if using is not None and using not in list(connections):
         raise ImproperlyConfigured(f"using must be a name in DATABASES ({', '.join(connections)}), found {using!r}")
     alias = _in_transaction(what) if using is None else using
+    args = "" if alias == DEFAULT_DB_ALIAS else f"using={alias!r}"
     if is_needed and not connections[alias].in_atomic_block:
         if _is_async():
             raise TransactionManagementError(
@@ -69,9 +72,13 @@ def of_transaction(using: str | None, what: str, *, is_needed: bool = True, func
                 f"`await sync_to_async({function})(...)`. Elsewhere, pass sync_to_async a function that opens "
                 "transaction.atomic() and also changes the rows"
             )
-        args = "" if alias == DEFAULT_DB_ALIAS else f"using={alias!r}"
         raise TransactionManagementError(
             f"{what} in the transaction that changes the rows: inside of transaction.atomic({args}) or unit_of_work({args})"
+        )
+    if alias not in aliases() and connections[alias].vendor not in VENDORS:
+        raise ImproperlyConfigured(
+            f"{what} in a transaction on the database {alias!r}, which is {connections[alias].vendor}. "
+            "Only SQLite and PostgreSQL can have an outbox"
         )
     if alias not in aliases():
         raise ImproperlyConfigured(
@@ -146,8 +153,13 @@ def _ask_routers(routed_aliases: list[str]) -> None:
         # A router that needs a tenant may raise anything without one. Such databases must be named in the setting.
         with suppress(Exception):
             alias = router.db_for_write(model)
-            is_configured = connections[alias].vendor != "unknown"  # An empty entry in DATABASES gets Django's dummy backend.
-            if is_configured and (model is event_model or router.allow_migrate_model(alias, event_model)):
+            vendor = connections[alias].vendor
+            if model is event_model:
+                # An empty entry in DATABASES gets Django's dummy backend. A system check refuses other unsupported vendors.
+                has_outbox = vendor != "unknown"
+            else:
+                has_outbox = vendor in VENDORS and router.allow_migrate_model(alias, event_model)
+            if has_outbox:
                 routed_aliases.append(alias)
     connections.close_all()
 

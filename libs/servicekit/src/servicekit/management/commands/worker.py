@@ -10,7 +10,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
-from servicekit import checks
+from servicekit import checks, database_checks
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
 from servicekit.runtime.processes import CannotListen, make_worker, port_number
@@ -19,7 +19,7 @@ from servicekit.telemetry.process import observed, readiness
 
 class Command(BaseCommand):
     help = "Run the relay and the consumers of this service."
-    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+    requires_system_checks = [database_checks.TAG]  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("--health-host", default="127.0.0.1")
