@@ -94,6 +94,7 @@ nav:
           - servicekit.consuming: docs/api/consuming.md
           - servicekit.projections: docs/api/projections.md
           - servicekit.envelope: docs/api/envelope.md
+          - servicekit.testing: docs/api/servicekit-testing.md
           - board_events: docs/api/events.md
           - tinykraft.testing: docs/api/testing.md
           - tinykraft_wire: docs/api/wire.md

@@ -7,7 +7,7 @@ from importlib import import_module
 import pytest
 
 
-@pytest.mark.parametrize("package", ["outbox", "inbox", "consuming", "projections", "envelope"])
+@pytest.mark.parametrize("package", ["outbox", "inbox", "consuming", "projections", "envelope", "testing"])
 def test_every_listed_name_can_be_imported(package):
     names = {}
     exec(f"from servicekit.{package} import *", names)

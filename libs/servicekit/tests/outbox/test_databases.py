@@ -212,7 +212,8 @@ def test_transactions_of_atomic_requests_and_test_cases_are_not_ambiguous(copy: 
     connections["replica"].settings_dict["ATOMIC_REQUESTS"] = False
     opened = Case._enter_atomics()
     try:
-        publish(placed("in a test"))
+        with pytest.warns(databases.MissingTransactionWarning):
+            publish(placed("in a test"))
         assert keys("default") == ["in a request", "in a test"]
     finally:
         Case._rollback_atomics(opened)

@@ -8,6 +8,7 @@ may not know yet which rows have been sent.
 import asyncio
 import contextvars
 import threading
+import warnings
 from contextlib import suppress
 from functools import cache
 from typing import Any
@@ -25,6 +26,10 @@ from django.dispatch import receiver
 SETTING = "OUTBOX_DATABASES"
 # The values of `connection.vendor` on which the SQL of the outbox and the inbox works. Backends such as PostGIS inherit theirs.
 VENDORS = ("sqlite", "postgresql")
+
+
+class MissingTransactionWarning(RuntimeWarning):
+    """An event or a task was written while only a test's own transaction was open. Outside the test, that call fails."""
 
 
 @cache
@@ -60,6 +65,8 @@ def of_transaction(using: str | None, what: str, *, is_needed: bool = True, func
 
     Raises TransactionManagementError if `is_needed` and none is open, or if the choice is ambiguous, and ImproperlyConfigured if
     the database is unknown or has no outbox. `what` and `function` only word the errors: "an event is published", "publish".
+
+    Warns if `is_needed` and only a test's own transaction is open. The warning points at the line that has called `function`.
     """
     if using is not None and using not in list(connections):
         raise ImproperlyConfigured(f"using must be a name in DATABASES ({', '.join(connections)}), found {using!r}")
@@ -86,6 +93,12 @@ def of_transaction(using: str | None, what: str, *, is_needed: bool = True, func
             f"{' or '.join(map(repr, aliases()))}, or set {SETTING} = {[*aliases(), alias]!r} "
             f"and run `manage.py migrate --database {alias}`"
         )
+    if is_needed and not _is_callers(connections[alias]):
+        text = (
+            f"{what} while only the test's own transaction is open on the database {alias!r}, so this fails in production. "
+            f"Change the rows and call {function}() inside of transaction.atomic({args}) or unit_of_work({args})"
+        )
+        warnings.warn(text, MissingTransactionWarning, stacklevel=3)
     return alias
 
 
