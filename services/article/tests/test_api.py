@@ -16,10 +16,10 @@ from article.models import Article, Like
 from django.db import connections
 from django.http import HttpResponse
 from django.test import Client
-from outbox_events import outbox_events
 from service_suite import Database, client_of, database_at
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest.fields import ID_MAX
+from servicekit.testing import published
 
 pytestmark = pytest.mark.usefixtures("database")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z")
@@ -101,7 +101,7 @@ def test_texts_of_the_maximum_length_are_stored_whole(client: Client) -> None:
     created = create(client, title="가" * 200, content="나" * 65_536)
     found = get(client, f"/v1/articles/{created['id']}")
     assert (len(found["title"]), len(found["content"])) == (200, 65_536)
-    assert outbox_events()[0].data["content"] == "나" * 65_536
+    assert published()[0].data["content"] == "나" * 65_536
 
 
 @pytest.mark.ci
@@ -176,7 +176,7 @@ def test_repeated_idempotency_key_returns_the_first_result_until_that_is_deleted
     first, second = post(), post()
     assert (first.status_code, second.status_code) == (201, 201)
     assert first.json() == second.json()
-    assert (Article.objects.count(), len(outbox_events())) == (1, 1)
+    assert (Article.objects.count(), len(published())) == (1, 1)
     assert refused(post(title="another"), 409) == ["Idempotency-Key"]
     send(client, "DELETE", f"/v1/articles/{first.json()['id']}")
     assert refused(post(), 409) == ["Idempotency-Key"]
@@ -455,7 +455,7 @@ def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
     assert refused(send(client, "POST", "/v1/articles", GIVEN | {"writer_id": "7"}), 403) == ["writer_id"]
     path = f"/v1/articles/{created['id']}"
     assert refused(send(client_of(7), "PATCH", path, {"title": "t", "writer_id": "8"}), 403) == ["writer_id"]
-    assert len(outbox_events()) == 1
+    assert len(published()) == 1
     assert send(client_of(7), "PATCH", path, created | {"title": "t"}).json()["title"] == "t"
 
 
@@ -470,7 +470,7 @@ def test_liveness_and_readiness_probes_succeed(client: Client) -> None:
 def test_callers_correlation_id_is_in_the_event_and_the_response(client: Client) -> None:
     response = client.post("/v1/articles", GIVEN, content_type="application/json", headers={"X-Correlation-Id": "mine-1"})
     assert response["X-Correlation-Id"] == "mine-1"
-    assert [event.correlationid for event in outbox_events()] == ["mine-1"]
+    assert [event.correlationid for event in published()] == ["mine-1"]
 
 
 # Database outages.

@@ -13,10 +13,10 @@ from article import services
 from article.models import Article, Like
 from at_once import at_once
 from django.db import close_old_connections
-from outbox_events import outbox_events
 from servicekit.envelope import Envelope
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import NotFound
+from servicekit.testing import published
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")
@@ -39,7 +39,7 @@ def test_concurrent_likes_of_one_user_count_once() -> None:
     at_once([lambda: services.like_set(article_id=article.id, user_id=7, liked=True)] * 8)
     found = Article.objects.get()
     assert (found.like_count, found.like_version, Like.objects.count()) == (1, 1, 1)
-    assert [event.type for event in outbox_events()] == ["article.created", "article.liked"]
+    assert [event.type for event in published()] == ["article.created", "article.liked"]
 
 
 @pytest.mark.ci
@@ -54,7 +54,7 @@ def test_concurrent_likes_of_many_users_all_count() -> None:
     at_once([like(user_id) for user_id in range(1, 9)])
     found = Article.objects.get()
     assert (found.like_count, found.like_version, Like.objects.count()) == (40, 40, 40)
-    likes = outbox_events()[1:]
+    likes = published()[1:]
     assert [event.data["like_count"] for event in likes] == list(range(1, 41))
     assert [event.aggregateversion for event in likes] == list(range(1, 41))
 
@@ -79,9 +79,9 @@ def test_concurrent_likes_edits_and_unlikes_get_consecutive_versions() -> None:
         assert (found.like_count, found.like_version, found.version) == (0, 24, 25)
         assert found.likes.count() == 0
     for article in articles:
-        times = [event.time for event in outbox_events() if event.subject == str(article.id)]
+        times = [event.time for event in published() if event.subject == str(article.id)]
         assert times == sorted(times)
-    for (_, aggregate), numbers in versions(outbox_events()).items():
+    for (_, aggregate), numbers in versions(published()).items():
         assert numbers == list(range(1, 26 if aggregate == "article" else 25))
 
 
@@ -102,7 +102,7 @@ def test_like_that_races_with_a_deletion_never_follows_it() -> None:
     )
     assert (Article.objects.count(), Like.objects.count()) == (0, 0)
     for article in articles:
-        types = [event.type for event in outbox_events() if event.subject == str(article.id)]
+        types = [event.type for event in published() if event.subject == str(article.id)]
         assert types in (
             ["article.created", "article.deleted"],
             ["article.created", "article.liked", "article.deleted"],
@@ -122,4 +122,4 @@ def test_only_one_of_several_concurrent_deletions_succeeds() -> None:
 
     at_once([delete] * 5)
     assert sorted(outcomes) == ["deleted"] + ["not found"] * 4
-    assert [event.type for event in outbox_events()] == ["article.created", "article.deleted"]
+    assert [event.type for event in published()] == ["article.created", "article.deleted"]

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from article.models import Article
 from at_once import at_once
-from outbox_events import outbox_events
 from service_suite import client_of
+from servicekit.testing import published
 
 pytestmark = pytest.mark.usefixtures("database")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -80,7 +80,7 @@ def test_unchanged_or_repeated_edit_succeeds_and_leaves_no_mark() -> None:
     assert (unchanged["version"], unchanged["modified_at"]) == (1, unchanged["created_at"])
     first, retry = (edit(path, "May", {"If-Match": etag}, version=1) for _ in range(2))
     assert (retry.status_code, retry.json()) == (200, first.json())
-    assert len(outbox_events()) == 2
+    assert len(published()) == 2
 
 
 def test_retry_of_an_edit_does_not_bring_back_a_replaced_or_erased_text() -> None:

@@ -10,8 +10,8 @@ import pytest
 from article import withdrawing
 from article.models import Article
 from service_suite import client_of
-from servicekit.envelope import decode
 from servicekit.outbox.models import OutboxEvent
+from servicekit.testing import published
 
 JSON = "application/json"
 
@@ -32,7 +32,7 @@ def test_only_the_author_can_empty_an_article_and_a_repeat_changes_nothing(datab
         True,
         False,
     )
-    updated, moderated = (decode(bytes(row.value)).data for row in OutboxEvent.objects.order_by("id"))
+    updated, moderated = (event.data for event in published())
     assert (updated["title"], updated["content"], updated["version"], moderated["pinned"]) == ("[deleted]", "", 2, False)
     assert author.delete("/v1/articles/1/text").status_code == 404
 

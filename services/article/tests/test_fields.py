@@ -23,10 +23,9 @@ from board_events.catalog import CATALOG
 from board_events.fields import POST_ATTRIBUTES, POST_HEADINGS, POST_TEXTS, Post, PostSummary
 from django.db.migrations.loader import MigrationLoader
 from service_suite import client_of
-from servicekit.envelope import decode
-from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now
 from servicekit.rest.identity import Caller
+from servicekit.testing import published
 
 JSON = "application/json"
 TEXTS = {name: f"the {name}" for name in POST_TEXTS}
@@ -60,7 +59,7 @@ def texts_in(found: dict[str, Any]) -> dict[str, Any]:
 
 def last_event() -> dict[str, Any]:
     """Return the data of the newest event in the outbox, the table of events for Kafka."""
-    return decode(bytes(OutboxEvent.objects.latest("id").value)).data
+    return published()[-1].data
 
 
 def test_the_model_has_every_field() -> None:

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 from django.test import Client
-from outbox_events import outbox_events
 from service_suite import client_of
 from servicekit.envelope import Envelope
+from servicekit.testing import published
 
 pytestmark = pytest.mark.usefixtures("database")
 AUTHOR, READER, STAFF = 7, 8, 9
@@ -34,7 +34,7 @@ def hide(client: Client, article_id: str, body: Any = REASON) -> Any:
 
 def article_events() -> list[Envelope]:
     """Return the outbox's events about the article's text, without those of likes and decisions."""
-    return [event for event in outbox_events() if event.aggregate == "article"]
+    return [event for event in published() if event.aggregate == "article"]
 
 
 def test_only_the_author_and_staff_can_read_a_hidden_article(staff: Client, article_id: str) -> None:

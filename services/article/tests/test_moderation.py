@@ -17,10 +17,10 @@ from article.models import PINNED_MAX, Article
 from at_once import at_once
 from board_rules.decisions.models import Decision
 from django.test import Client
-from outbox_events import outbox_events
 from service_suite import client_of
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
+from servicekit.testing import published
 
 pytestmark = pytest.mark.usefixtures("database")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -69,13 +69,13 @@ def test_each_decision_is_one_row_and_one_event_however_often_it_is_sent(staff: 
     assert [row["action"] for row in rows] == ["hide", "restore", "lock", "unlock", "pin", "unpin", "move", "delete"]
     same = {"kind": "article", "subject_id": post, "article_id": post, "staff_id": "9", "reason": "왜냐하면"}
     assert all(row.items() >= same.items() for row in rows)
-    published = [event.data for event in outbox_events() if event.type == "article.decided"]
-    assert published == [{"decision_id": row.pop("id"), **row} for row in rows]
+    announced = [event.data for event in published("article.decided")]
+    assert announced == [{"decision_id": row.pop("id"), **row} for row in rows]
     # A consumer that skips the moderation events sees no gap in the article's versions.
-    own = [(event.type, event.aggregateversion) for event in outbox_events() if event.aggregate == "article"]
+    own = [(event.type, event.aggregateversion) for event in published() if event.aggregate == "article"]
     kinds = ["created", "hidden", "updated", "updated", "deleted"]  # The restoration and the move are updates.
     assert own == [(f"article.{kind}", version) for version, kind in enumerate(kinds, start=1)]
-    flags = [(event.data["locked"], event.data["pinned"]) for event in outbox_events() if event.type == "article.moderated"]
+    flags = [(event.data["locked"], event.data["pinned"]) for event in published("article.moderated")]
     assert flags == [(True, False), (False, False), (False, True), (False, False)]
 
 
@@ -97,7 +97,7 @@ def test_decision_is_rolled_back_when_it_cannot_be_logged(staff: Client, monkeyp
     monkeypatch.setattr(Decision, "save", lambda *_, **__: 1 / 0)
     assert {put(staff, post, what, board_id="2").status_code for what in ("hidden", "locked", "pinned", "board")} == {500}
     assert staff.delete(f"/v1/articles/{post}").status_code == 500
-    assert (listed(1), len(outbox_events())) == ([post], 1)
+    assert (listed(1), len(published())) == ([post], 1)
 
 
 @on_sqlite
@@ -172,7 +172,7 @@ def test_concurrent_hide_edit_move_and_delete_keep_the_events_consistent() -> No
     found = Article.objects.get()
     assert (found.id, found.title, found.hidden_reason, found.board_id, found.version) == (kept, "edited", "spam", 2, 5)
     for post in posts:
-        events = [event for event in outbox_events() if event.subject == str(post)]
+        events = [event for event in published() if event.subject == str(post)]
         assert [event.aggregateversion for event in events] == list(range(1, len(events) + 1))
         order = ["article.created", "article.updated", "article.hidden", "article.deleted"]
         assert events == sorted(events, key=lambda event: order.index(event.type))
@@ -199,7 +199,7 @@ def test_a_correction_is_logged_and_marked_until_the_author_changes_the_article(
     assert edit(staff, post, title="t").json()["version"] == 1
     corrected = edit(staff, post, reason="typo", version=1).json()
     assert (corrected["title"], corrected["writer_id"], corrected["edited_by_staff"]) == ("edited", "7", True)
-    _, updated, decided = outbox_events()
+    _, updated, decided = published()
     assert (updated.data["edited_by_staff"], decided.data["action"]) == (True, "edit")
     assert edit(author, post, title="mine", version=1).status_code == 409
     assert edit(author, post).json() == corrected
@@ -214,7 +214,7 @@ def test_staff_correct_a_locked_and_hidden_article_but_not_an_emptied_one(staff:
     put(staff, post, "locked")
     put(staff, post, "hidden")
     assert edit(staff, post).json()["edited_by_staff"] is True
-    assert outbox_events()[-2].type == "article.hidden"
+    assert published()[-2].type == "article.hidden"
     services.article_empty(article_id=int(post), by=AUTHOR)
     assert edit(staff, post).status_code == 403
     assert not Article.objects.get().edited_by_staff

@@ -10,9 +10,9 @@ from article.upkeep.republishing import Articles
 from django.apps import apps
 from django.db import connection, transaction
 from django.test import Client
-from outbox_events import outbox_events
 from servicekit.rest import service_key
 from servicekit.rest.identity import Caller
+from servicekit.testing import published
 from servicekit.upkeep.republishing.tables import Logged
 
 pytestmark = pytest.mark.ci
@@ -35,11 +35,11 @@ def test_republish_states_the_authors_like(ids: list[int]) -> None:
 
 
 def test_upgrade_publishes_the_authors_like_once(ids: list[int]) -> None:
-    earlier_count = len(outbox_events())
+    earlier_count = len(published())
     import_module("article.migrations.0015_backfill_own_likes").list_articles(apps, SimpleNamespace(connection=connection))
     assert poll_backfill.publish_batch()
     assert not poll_backfill.publish_batch()
-    (event,) = outbox_events()[earlier_count:]
+    (event,) = published()[earlier_count:]
     assert (int(event.subject), event.data["writer_id"], event.data["liked_by_writer"]) == (ids[0], "7", True)
 
 

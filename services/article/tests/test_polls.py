@@ -14,11 +14,11 @@ from article.upkeep.republishing import Articles
 from at_once import at_once
 from django.db import connection, transaction
 from django.test import Client
-from outbox_events import outbox_events
 from service_suite import client_of
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now
 from servicekit.rest.identity import Caller
+from servicekit.testing import published
 from servicekit.upkeep.republishing.tables import Logged, LoggedPart
 
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.ci]
@@ -52,12 +52,12 @@ def counts(path: str) -> list[int]:
 
 
 def voter_counts() -> list[int]:
-    return [event.data["voter_count"] for event in outbox_events() if event.type == "article.voted"]
+    return [event.data["voter_count"] for event in published("article.voted")]
 
 
 def test_a_vote_can_be_repeated_changed_and_withdrawn() -> None:
     path = path_of_new()
-    assert outbox_events()[0].data["has_poll"] is True
+    assert published()[0].data["has_poll"] is True
     vote(path, OTHER, 0)
     assert vote(path, VOTER, 0).json() == vote(path, VOTER, 0).json()
     assert vote(path, VOTER, 1).json()["results"] == [
@@ -86,7 +86,7 @@ def test_hidden_names_are_in_no_response_and_no_event() -> None:
         assert str(VOTER).encode() not in reader.get(path).content + reader.get(f"{path}/poll").content
         assert reader.get(f"/v1/writers/{VOTER}/votes").status_code in (401, 403)
     assert [row for row in OutboxEvent.objects.all() if str(VOTER).encode() in bytes(row.value) + row.key.encode()] == []
-    assert outbox_events()[-1].data.keys() == {"article_id", "voter_count", "vote_version"}
+    assert published()[-1].data.keys() == {"article_id", "voter_count", "vote_version"}
 
 
 def test_an_edit_never_changes_what_a_vote_means() -> None:
@@ -147,7 +147,7 @@ def test_votes_are_listed_for_their_owner_and_leave_with_the_voter_or_the_post()
     assert client_of(OTHER).delete(f"/v1/writers/{VOTER}/votes").status_code == 403
     assert client_of(STAFF, staff=True).delete(f"/v1/writers/{VOTER}/votes").json() == {"removed": 1, "remaining": 0}
     assert (Vote.objects.count(), voter_counts()) == (0, [1, 1, 1, 0, 0])
-    assert outbox_events()[-1].data["action"] == "remove_votes"
+    assert published()[-1].data["action"] == "remove_votes"
 
 
 def test_a_republish_states_the_votes_above_the_version_in_the_log() -> None:
@@ -192,7 +192,7 @@ def test_a_closed_poll_keeps_its_totals_without_the_voter_until_it_is_reopened(c
     else:
         staff.delete(f"{closed}/{closed_by}")
     assert counts(closed) == [0, 1]
-    assert outbox_events()[-1].data["voter_count"] == 1
+    assert published()[-1].data["voter_count"] == 1
 
 
 @pytest.mark.parametrize("deleted_part", ["", "/text"])
@@ -233,11 +233,11 @@ def test_polls_from_before_the_migration_are_published_once_in_their_version() -
     with connection.cursor() as cursor:
         cursor.execute(migration.operations[-1].sql)
     client_of(AUTHOR).delete(deleted)
-    earlier_count = len(outbox_events())
+    earlier_count = len(published())
 
     assert poll_backfill.publish_batch()
     assert not poll_backfill.publish_batch()
-    (event,) = outbox_events()[earlier_count:]
+    (event,) = published()[earlier_count:]
     assert visible.endswith(event.subject)
     assert (event.data["version"], event.data["poll_text"]) == (1, "Who is coming?\nyes\nno")
 

@@ -10,8 +10,7 @@ from typing import Any
 import pytest
 from django.test import Client
 from service_suite import client_of
-from servicekit.envelope import decode
-from servicekit.outbox.models import OutboxEvent
+from servicekit.testing import published
 
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.ci]
 JSON = "application/json"
@@ -38,7 +37,7 @@ def items(client: Client, path: str, name: str = "id") -> list[Any]:
 def test_every_list_has_only_what_its_reader_may_read(staff: Client) -> None:
     posts = {write(staff, board_id).json()["id"]: board_id for board_id in (1, 4, 2, 1, 3, 3)}
     # The events of articles on private boards say who may read them.
-    events = [decode(bytes(row.value)).data.get("reading") for row in OutboxEvent.objects.order_by("id")]
+    events = [event.data.get("reading") for event in published()]
     assert events == [None, None, "members", None, "staff", "staff"]
     for post_id in posts:  # Pinning fills the pinned lists and the moderation log (`decisions`).
         staff.put(f"/v1/articles/{post_id}/pinned", {}, JSON)

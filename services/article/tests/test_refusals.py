@@ -8,10 +8,10 @@ from functools import partial
 import pytest
 from article import audiences, boards, moderation, services, writers
 from django.core.exceptions import PermissionDenied
-from outbox_events import outbox_events
 from rest_framework import exceptions
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
+from servicekit.testing import published
 
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 AUTHOR, OTHER, STAFF = Caller(7, "author"), Caller(8, "other"), Caller(9, "staff", is_staff=True)
@@ -19,7 +19,7 @@ AUTHOR, OTHER, STAFF = Caller(7, "author"), Caller(8, "other"), Caller(9, "staff
 
 def test_permission_errors_say_who_may_do_the_action() -> None:
     article = {"article_id": services.article_create(board_id=1, title="t", content="c", by=AUTHOR).id}
-    decided, events = article | {"reason": "why"}, outbox_events()
+    decided, events = article | {"reason": "why"}, published()
     everything = "only user 7 and staff may read or remove everything of that user"
     for action, message in [
         (partial(services.article_update, **article, title="new"), "only its author and staff may change an article"),
@@ -42,7 +42,7 @@ def test_permission_errors_say_who_may_do_the_action() -> None:
         with pytest.raises((PermissionDenied, exceptions.PermissionDenied)) as refusal:
             action(by=OTHER)
         assert str(refusal.value) == message
-    assert outbox_events() == events
+    assert published() == events
 
 
 def test_errors_say_that_staff_have_locked_or_hidden_the_article() -> None:

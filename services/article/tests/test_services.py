@@ -10,13 +10,13 @@ import pytest
 from article import services
 from article.models import Article, Board, Like
 from django.core.exceptions import PermissionDenied
-from outbox_events import outbox_events
 from servicekit.envelope import Envelope
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
 from servicekit.runtime import crash_points
+from servicekit.testing import published
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")
@@ -36,7 +36,7 @@ def test_each_change_of_an_article_publishes_one_event_with_its_version() -> Non
     services.article_update(article_id=article.id, by=WRITER, title="새 제목")
     services.like_set(article_id=article.id, user_id=7, liked=False)
     services.article_delete(article_id=article.id, by=WRITER)
-    events = outbox_events()
+    events = published()
     assert [type_aggregate_and_version(event) for event in events] == [
         ("article.created", "article", 1),
         ("article.liked", "article-likes", 1),
@@ -60,7 +60,7 @@ def test_deleted_article_accepts_no_changes_and_its_id_is_not_reused() -> None:
     ):
         with pytest.raises(NotFound):
             function()
-    assert outbox_events()[-1].type == "article.deleted"
+    assert published()[-1].type == "article.deleted"
     assert make().id > article.id
 
 
@@ -69,7 +69,7 @@ def test_repeated_like_or_needless_unlike_publishes_no_event() -> None:
     for _ in range(3):
         services.like_set(article_id=article.id, user_id=7, liked=True)
     services.like_set(article_id=article.id, user_id=8, liked=False)
-    assert [event.type for event in outbox_events()] == ["article.created", "article.liked"]
+    assert [event.type for event in published()] == ["article.created", "article.liked"]
 
 
 def test_like_does_not_overwrite_an_earlier_edit() -> None:
@@ -83,7 +83,7 @@ def test_like_does_not_overwrite_an_earlier_edit() -> None:
 def test_event_time_equals_the_rows_timestamp() -> None:
     article = make()
     changed = services.article_update(article_id=article.id, by=WRITER, title="t")
-    created, updated = outbox_events()
+    created, updated = published()
     assert created.time == article.created_at
     assert updated.time == changed.modified_at
 
@@ -167,4 +167,4 @@ def test_a_board_that_has_just_closed_takes_a_retry_but_no_new_article(
 def test_the_event_names_the_audience_that_the_board_has_just_got(monkeypatch: pytest.MonkeyPatch) -> None:
     change_board_during_the_wait(monkeypatch, reading="members")
     make()
-    assert [event.data["reading"] for event in outbox_events()] == ["members"]
+    assert [event.data["reading"] for event in published()] == ["members"]

@@ -6,9 +6,9 @@ import pytest
 from article import moderation, services, writers
 from article.models import Article
 from django.test import Client
-from outbox_events import outbox_events
 from service_suite import client_of
 from servicekit.rest.identity import Caller
+from servicekit.testing import published
 
 pytestmark = pytest.mark.usefixtures("database")
 WRITER, OTHER, STAFF = Caller(7, "writer"), Caller(8, "other"), Caller(9, "staff", is_staff=True)
@@ -49,7 +49,7 @@ def test_removal_works_in_batches_and_is_logged_once_if_staff_do_it(posts: list[
     for what, event_type in (("likes", "article.unliked"), ("articles", "article.deleted")):
         responses = [client.delete(f"/v1/writers/7/{what}?reason=spam").json() for _ in range(3)]
         assert [(response["removed"], response["remaining"]) for response in responses] == [(2, 1), (1, 0), (0, 0)]
-        assert [event.subject for event in outbox_events() if event.type == event_type] == posts
+        assert [event.subject for event in published(event_type)] == posts
     assert list(Article.objects.values_list("writer_id", "like_count")) == [(OTHER.id, 1)]
     assert removals() == [(action, "7", "9", "spam") for action in ("remove_articles", "remove_likes") if by.is_staff]
 

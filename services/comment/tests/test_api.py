@@ -12,10 +12,10 @@ import pytest
 from comment.models import Comment, Thread
 from django.http import HttpResponse
 from django.test import Client
-from outbox_events import outbox_events
 from service_suite import client_of
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest.fields import ID_MAX
+from servicekit.testing import published
 from statements import statements_of
 
 pytestmark = pytest.mark.usefixtures("database")
@@ -154,7 +154,7 @@ def test_repeated_idempotency_key_returns_the_first_result_until_that_is_deleted
     created = [client.post("/v1/comments", VALID_BODY, content_type="application/json", headers=headers) for _ in range(2)]
     assert [response.status_code for response in created] == [201, 201]
     assert created[0].json() == created[1].json()
-    assert (count_and_version(client), len(outbox_events())) == ((1, 1), 1)
+    assert (count_and_version(client), len(published())) == ((1, 1), 1)
     # With a reply, the deleted comment stays as a tombstone.
     create(client, created[0].json())
     delete(client, created[0].json())
@@ -494,7 +494,7 @@ def test_liveness_and_readiness_probes_succeed(client: Client) -> None:
 def test_callers_correlation_id_is_in_the_event_and_the_response(client: Client) -> None:
     response = client.post("/v1/comments", VALID_BODY, content_type="application/json", headers={"X-Correlation-Id": "mine-1"})
     assert response["X-Correlation-Id"] == "mine-1"
-    assert [event.correlationid for event in outbox_events()] == ["mine-1"]
+    assert [event.correlationid for event in published()] == ["mine-1"]
 
 
 def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
@@ -505,7 +505,7 @@ def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
         send(client_of(7), "PATCH", f"/v1/comments/{created['id']}", {"content": "c", "writer_id": "8"}),
     ):
         assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (403, ["writer_id"])
-    assert len(outbox_events()) == 1
+    assert len(published()) == 1
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

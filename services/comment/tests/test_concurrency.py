@@ -10,9 +10,9 @@ import pytest
 from at_once import at_once
 from comment import services
 from comment.models import Comment, Thread
-from outbox_events import outbox_events
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import BadInput, NotFound
+from servicekit.testing import published
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")
@@ -27,7 +27,7 @@ def test_concurrent_first_comments_share_one_thread_row() -> None:
     at_once([make] * 8)
     thread = Thread.objects.get()
     assert (thread.comment_count, thread.comment_version, Comment.objects.count()) == (8, 8, 8)
-    assert [event.data["comment_count"] for event in outbox_events()] == list(range(1, 9))
+    assert [event.data["comment_count"] for event in published()] == list(range(1, 9))
 
 
 @pytest.mark.ci
@@ -47,7 +47,7 @@ def test_concurrent_comments_and_deletions_get_consecutive_versions() -> None:
         # Three workers, five rounds each: a round makes three changes and leaves one comment.
         assert (thread.comment_count, thread.comment_version) == (15, 45)
         assert Comment.objects.filter(article_id=article_id, deleted=False).count() == 15
-        events = [event for event in outbox_events() if event.subject == str(article_id)]
+        events = [event for event in published() if event.subject == str(article_id)]
         assert [event.aggregateversion for event in events] == list(range(1, 46))
         times = [event.time for event in events]
         assert times == sorted(times)

@@ -10,7 +10,7 @@ from comment.services import comment_create
 from comment.upkeep import erasing
 from django.core.management import CommandError, call_command
 from django.utils import timezone
-from outbox_events import outbox_events
+from servicekit.testing import published
 
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 NEVER_WRITTEN = 5  # An article id that no service knows. Its comments are kept.
@@ -47,7 +47,7 @@ def test_only_the_comments_of_deleted_articles_are_deleted(others: BoardServices
         write_comment_and_reply(article_id)
     erasing.delete_orphans(timezone.now())
     assert sorted(Comment.objects.values_list("article_id", flat=True)) == sorted([*kept, *kept])
-    assert [(event.subject, event.data["comment_count"]) for event in outbox_events() if event.type == "comment.deleted"] == [
+    assert [(event.subject, event.data["comment_count"]) for event in published("comment.deleted")] == [
         (str(deleted), 1),
         (str(deleted), 0),
     ]

@@ -20,8 +20,7 @@ from comment.models import Comment, Thread
 from comment.upkeep.importing import comments_import
 from comment.upkeep.republishing import Comments, Threads
 from service_suite import client_of
-from servicekit.envelope import decode
-from servicekit.outbox.models import OutboxEvent
+from servicekit.testing import published
 
 JSON = "application/json"
 TEXTS = {name: f"the {name}" for name in COMMENT_TEXTS}
@@ -52,7 +51,7 @@ def texts_in(found: dict[str, Any]) -> dict[str, Any]:
 
 
 def last_event() -> dict[str, Any]:
-    return decode(bytes(OutboxEvent.objects.latest("id").value)).data
+    return published()[-1].data
 
 
 def test_the_model_and_the_serializer_have_every_field() -> None:

@@ -15,10 +15,10 @@ from comment import articles, moderation, services
 from comment.api import comments, writers
 from comment.models import Comment, Thread
 from django.test import Client
-from outbox_events import outbox_events
 from service_suite import client_of
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import NotFound
+from servicekit.testing import published
 
 pytestmark = pytest.mark.usefixtures("database", "others")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -57,7 +57,7 @@ def hide(comment_id: str, by: Caller = STAFF, reason: str = "욕설") -> Any:
 
 def thread_events() -> list[tuple[str, int]]:
     """Return the type and the comment count of each event of the thread, and assert that their versions have no gap."""
-    events = [event for event in outbox_events() if event.aggregate == "article-comments"]
+    events = [event for event in published() if event.aggregate == "article-comments"]
     assert [event.aggregateversion for event in events] == list(range(1, len(events) + 1))
     return [(event.type.removeprefix("comment."), event.data["comment_count"]) for event in events]
 
@@ -68,7 +68,7 @@ def decisions() -> list[tuple[Any, ...]]:
     An entry is (action, kind of subject, subject id, article id, reason).
     """
     rows = Client().get("/v1/decisions").json()["items"][::-1]
-    assert [event.subject for event in outbox_events() if event.type == "comment.decided"] == [row["id"] for row in rows]
+    assert [event.subject for event in published("comment.decided")] == [row["id"] for row in rows]
     return [(row["action"], row["kind"], row["subject_id"], row["article_id"], row["reason"]) for row in rows]
 
 
@@ -105,7 +105,7 @@ def test_hiding_and_restoring_update_count_and_events_and_an_edit_does_not_unhid
     # Consumers see a hidden comment as deleted, and a restored one as created. Three "deleted" events come from hiding twice and
     # editing while hidden, and the last two from hiding and deleting.
     assert thread_events() == [("created", 1), *[("deleted", 0)] * 3, ("created", 1), *[("deleted", 0)] * 2]
-    assert [event.data["content"] for event in outbox_events() if "content" in event.data] == ["secret", "secret, edited"]
+    assert [event.data["content"] for event in published() if "content" in event.data] == ["secret", "secret, edited"]
     made = [("hide", "욕설"), ("hide", "광고"), ("restore", ""), ("hide", "욕설"), ("delete", "over")]
     assert decisions() == [(action, "comment", comment_id, "5", reason) for action, reason in made]
 
@@ -211,14 +211,14 @@ def test_a_correction_is_logged_and_marked_until_the_author_changes_the_comment(
 
     assert not is_marked_after(STAFF, "first")
     assert is_marked_after(STAFF, "second") and is_marked_after(WRITER, "second")
-    _, updated, decided = outbox_events()
+    _, updated, decided = published()
     assert updated.data["edited_by_staff"]
     assert [decided.data[name] for name in ("action", "article_id", "staff_id", "reason")] == ["edit", "5", "9", "typo"]
     for hidden in (True, False):
         moderation.comment_hide(comment_id=comment.id, by=STAFF, hidden=hidden, reason="spam")
-    assert outbox_events()[-2].data["edited_by_staff"]
+    assert published()[-2].data["edited_by_staff"]
     assert not is_marked_after(WRITER, "third")
-    assert outbox_events()[-1].type == "comment.updated"
+    assert published()[-1].type == "comment.updated"
 
 
 @on_sqlite
@@ -262,7 +262,7 @@ def test_deleted_comment_with_a_reply_has_no_writer() -> None:
 def test_last_activity_follows_hiding_restoring_and_deleting() -> None:
     def last_comment_at() -> str | None:
         stored = Client().get("/v1/articles/5/comment-count").json()["last_comment_at"]
-        changes = [event.data for event in outbox_events() if "comment_version" in event.data]
+        changes = [event.data for event in published() if "comment_version" in event.data]
         assert changes[-1]["last_comment_at"] == stored
         return stored
 

@@ -1,7 +1,5 @@
 """A repair corrects imported comments, and spares those that somebody has changed since the import listed them."""
 
-import json
-
 import pytest
 from comment.models import Comment
 from comment.services import comment_create, comment_delete, comment_update
@@ -11,6 +9,7 @@ from rest_framework.exceptions import ValidationError
 from servicekit.ids import IMPORT_MARK, IMPORT_STEP
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest.identity import Caller
+from servicekit.testing import published
 
 POST, FIRST, REPLY = (IMPORT_MARK + number * IMPORT_STEP for number in range(3))
 WRITER = Caller(7, "kim")
@@ -34,8 +33,8 @@ def test_correction_is_published_but_is_no_edit():
     OutboxEvent.objects.all().delete()
     assert [comments_repair([CORRECTION]) for _ in range(2)] == [1, 0]
     assert Comment.objects.values_list("content", "writer_id", "modified_at").get(id=FIRST) == ("Bring tents", 8, None)
-    created, updated = [json.loads(bytes(event.value)) for event in OutboxEvent.objects.order_by("id")]
-    assert (created["data"]["writer_id"], updated["type"], updated["data"]["content"]) == ("8", "comment.updated", "Bring tents")
+    created, updated = published()
+    assert (created.data["writer_id"], updated.type, updated.data["content"]) == ("8", "comment.updated", "Bring tents")
 
 
 def test_edited_and_deleted_comments_stay_as_they_are():

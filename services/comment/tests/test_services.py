@@ -8,11 +8,11 @@ from collections.abc import Callable
 import pytest
 from comment import services
 from comment.models import Comment, Thread
-from outbox_events import outbox_events
 from servicekit.outbox.models import OutboxEvent
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import BadInput, NotFound
 from servicekit.runtime import crash_points
+from servicekit.testing import published
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")
@@ -28,7 +28,7 @@ def test_each_change_of_a_thread_publishes_one_event_with_its_count_and_version(
     b = make(a)
     services.comment_delete(comment_id=a.id, by=WRITER)
     services.comment_delete(comment_id=b.id, by=WRITER)
-    events = outbox_events()
+    events = published()
     assert [(event.type, event.data["comment_id"], event.data["comment_count"]) for event in events] == [
         ("comment.created", str(a.id), 1),
         ("comment.created", str(b.id), 2),
@@ -44,7 +44,7 @@ def test_edit_publishes_one_event_and_keeps_the_comment_count() -> None:
     comment = make()
     services.comment_update(comment_id=comment.id, content="고침", by=WRITER)
     services.comment_update(comment_id=comment.id, content="고침", by=WRITER)  # sent twice
-    _, event = outbox_events()
+    _, event = published()
     comment.refresh_from_db()
     assert (event.type, event.data["content"], event.aggregateversion) == ("comment.updated", "고침", 2)
     assert (event.data["comment_count"], event.data["comment_version"]) == (1, 2)
@@ -55,9 +55,9 @@ def test_removing_a_deleted_parents_row_publishes_no_extra_event() -> None:
     a = make()
     b = make(a)
     services.comment_delete(comment_id=a.id, by=WRITER)
-    before = len(outbox_events())
+    before = len(published())
     services.comment_delete(comment_id=b.id, by=WRITER)
-    assert len(outbox_events()) == before + 1
+    assert len(published()) == before + 1
     assert Comment.objects.count() == 0
 
 
@@ -65,14 +65,14 @@ def test_each_article_has_versions_of_its_own() -> None:
     make(article_id=7)
     make(article_id=8)
     make(article_id=7)
-    assert [(event.subject, event.aggregateversion) for event in outbox_events()] == [("7", 1), ("8", 1), ("7", 2)]
+    assert [(event.subject, event.aggregateversion) for event in published()] == [("7", 1), ("8", 1), ("7", 2)]
 
 
 def test_thread_version_continues_after_the_last_comment_is_deleted() -> None:
     services.comment_delete(comment_id=make().id, by=WRITER)
     make()
-    assert [event.aggregateversion for event in outbox_events()] == [1, 2, 3]
-    assert outbox_events()[-1].data["comment_count"] == 1
+    assert [event.aggregateversion for event in published()] == [1, 2, 3]
+    assert published()[-1].data["comment_count"] == 1
 
 
 def test_deleted_parent_keeps_its_content_in_neither_row_nor_event() -> None:
@@ -80,7 +80,7 @@ def test_deleted_parent_keeps_its_content_in_neither_row_nor_event() -> None:
     make(a)
     services.comment_delete(comment_id=a.id, by=WRITER)
     assert Comment.objects.get(id=a.id).content == ""
-    assert "content" not in outbox_events()[-1].data
+    assert "content" not in published()[-1].data
 
 
 def test_rejected_write_creates_no_thread_row() -> None:

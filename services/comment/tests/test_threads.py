@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 import pytest
 from comment import selectors, services
 from comment.models import DEPTH_MAX
-from outbox_events import outbox_events
 from repeats import soak_after
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import BadInput, NotFound
+from servicekit.testing import published
 
 WRITER = Caller(9, "writer")
 pytestmark = pytest.mark.usefixtures("database")
@@ -57,9 +57,9 @@ def test_random_writes_give_the_same_thread_and_events_as_the_model(seed: int) -
         assert [(comment.id, comment.depth, comment.deleted) for comment in shown] == [
             (node.id, node.depth, node.deleted) for node in root.below()
         ]
-    events = [(event.type, int(event.data["comment_id"]), event.data["comment_count"]) for event in outbox_events()]
+    events = [(event.type, int(event.data["comment_id"]), event.data["comment_count"]) for event in published()]
     assert events == expected_events
-    assert [event.aggregateversion for event in outbox_events()] == list(range(1, len(expected_events) + 1))
+    assert [event.aggregateversion for event in published()] == list(range(1, len(expected_events) + 1))
     assert selectors.thread_get(ARTICLE).comment_count == living([root, *root.below()])
 
 

@@ -11,8 +11,8 @@ from board_web.accounts.models import FormerName, User
 from board_web.mail import reset_mail
 from board_web.personal import export, leaving
 from django.db.models import F
-from outbox_events import outbox_events
 from servicekit.rest.problems import BadInput, FieldConflict
+from servicekit.testing import published
 
 PASSWORD = "outbox before broker"
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("database")]
@@ -36,7 +36,7 @@ def test_a_change_is_published_once_exported_and_erased_with_the_account() -> No
     olga = person("olga")
     for _ in range(2):
         renaming.change_own(olga, "Olga")
-    _, named, updated = outbox_events()
+    _, named, updated = published()
     assert (named.data["name"], named.aggregateversion, updated.type) == ("Olga", 2, "user.updated")
     assert events.state(User.objects.get())[0].data == named.data and "renamed_at" in named.data
     assert export._account(olga)["former_names"] == ["olga"]
@@ -57,7 +57,7 @@ def test_the_old_name_is_reserved_and_the_new_one_fixed_for_30_days() -> None:
     assert log_in("olga") == log_in("helga") == olga
 
     let_days_pass(1)
-    assert not FormerName.objects.exists() and outbox_events()[-1].aggregateversion == 3
+    assert not FormerName.objects.exists() and published()[-1].aggregateversion == 3
     renaming.change_own(other, "olga")
     renaming.change_own(olga, "inga")
     assert log_in("olga") == other

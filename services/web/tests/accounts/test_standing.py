@@ -20,7 +20,6 @@ from board_web.accounts import expiry, keys, revoking, services, standing
 from board_web.accounts.models import Revocation, User
 from django.core.exceptions import PermissionDenied
 from django.test import Client, RequestFactory
-from outbox_events import outbox_events
 from peers.valkey import ValkeyServer
 from redis.exceptions import OutOfMemoryError
 from rest_framework.exceptions import AuthenticationFailed
@@ -29,6 +28,7 @@ from servicekit.outbox.publishing import now
 from servicekit.rest import revocations
 from servicekit.rest.identity import TokenAuthentication
 from servicekit.rest.problems import BadInput, NotFound
+from servicekit.testing import published
 
 PASSWORD = "outbox before broker"
 HOUR = timedelta(hours=1)
@@ -85,7 +85,7 @@ def test_suspension_revokes_tokens_gives_its_reason_and_is_published() -> None:
     # After the suspension is lifted, new tokens work, but the old token stays revoked.
     standing.unsuspend(spammer, by=None, reason="")
     assert is_accepted(ask_for_token("spammer").json()["token"]) and not is_accepted(token)
-    updates = [event.data for event in outbox_events() if event.type == "user.updated"]
+    updates = [event.data for event in published("user.updated")]
     assert [(update["suspended_reason"], update["staff_id"], update["version"]) for update in updates] == [
         ("sells watches", str(mina.id), 2),
         ("", None, 3),
