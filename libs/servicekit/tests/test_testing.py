@@ -61,6 +61,34 @@ def test_published_lists_events_in_order_and_no_tasks(database) -> None:
     assert published("order.placed", topic="parcels") == []
 
 
+@on_sqlite
+@pytest.mark.parametrize(
+    ("options", "data"),
+    [
+        ({"headers": {"tenant": "acme"}}, {"price": "1.50"}),
+        ({"bare": True}, {"price": "1.50"}),
+        ({"bare": True, "data": b"\0avro"}, b"\0avro"),
+        ({"tombstone": True, "data": None}, None),
+    ],
+)
+def test_published_lists_every_kind_of_record(database, options: dict, data: object) -> None:
+    with transaction.atomic():
+        publish(replace(PLACED, **options))
+    assert [(event.type, event.subject, event.source, event.data) for event in published()] == [
+        ("order.placed", "7", "sample_service", data)
+    ]
+
+
+@on_sqlite
+def test_a_bare_payload_is_delivered_only_if_the_worker_could_read_it(received: list[Envelope]) -> None:
+    deliver(replace(PLACED, bare=True))
+    with transaction.atomic():
+        publish(replace(PLACED, bare=True, data=b"\0avro"))
+    with pytest.raises(BadEvent, match="not JSON"):
+        deliver(*published())
+    assert [event.data for event in received] == [{"price": "1.50"}]
+
+
 def test_deliver_passes_an_event_through_json_and_publishes_nothing(received: list[Envelope]) -> None:
     delivered = deliver(PLACED)
     deliver(replace(delivered, id="another", data={"price": Decimal(2)}))

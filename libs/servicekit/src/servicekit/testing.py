@@ -12,7 +12,7 @@ from django.test.testcases import DatabaseOperationForbidden  # type: ignore[att
 
 from servicekit.consuming.positions import Step
 from servicekit.consuming.records import Headers, open_record
-from servicekit.envelope import CONTENT_TYPE, Envelope, UnknownType, encode, topic_of
+from servicekit.envelope import CONTENT_TYPE, BadEvent, Envelope, UnknownType, encode, parse_object, topic_of
 from servicekit.outbox import databases
 from servicekit.outbox.databases import MissingTransactionWarning
 
@@ -30,28 +30,24 @@ def published(event_type: str | None = None, *, topic: str | None = None, using:
 
     `event_type` and `topic` select some of them. `using` names one database. Without it, the list has the events of every outbox
     that the test may query, one database after another.
+
+    The `data` of a tombstone is None, and that of a bare payload is `bytes` unless it is a JSON object.
     """
     rows = _rows_of_all_databases() if using is None else _rows(using)
-    events = [open_record(_record_of(row), _AnyType()) for row in rows if topic in (None, row.topic)]
-    # An event gets its partition and its offset only when it is sent.
-    return [replace(event, partition=None, offset=None) for event in events if event_type in (None, event.type)]
+    events = [_event_of(row) for row in rows if topic in (None, row.topic)]
+    return [event for event in events if event_type in (None, event.type)]
 
 
 def deliver(event: "Envelope | NewEvent") -> Envelope:
     """Call the inbox's handlers for an event, in one transaction, as the worker does. Returns the event as they have got it.
 
     A `NewEvent` gets a new id each time. An `Envelope` keeps its id, so a second delivery is a duplicate and calls no handler.
+    An `Envelope` has no headers, and one with a `dict` is sent whole. For headers or a bare `dict`, pass a `NewEvent`.
 
     Nothing is retried: a handler's exception, also `RetryLater`, rolls the transaction back and reaches the caller. Raises
     AssertionError if no handler takes this type on this topic, and ValueError or BadEvent for an event that `publish` refuses.
     """
-    if isinstance(event, Envelope):
-        topic = topic_of(event.type, event.topic)
-        record = _Record(topic, event.subject.encode(), encode(event), [("content-type", CONTENT_TYPE.encode())])
-        return _deliver_record(cast("Message", record))
-    from servicekit.outbox.publishing import now, outbox_row  # noqa: PLC0415
-
-    return _deliver_record(_record_of(outbox_row(event, now())))
+    return _deliver_record(cast("Message", _message_of(event)))
 
 
 def _deliver_record(record: Message) -> Envelope:
@@ -96,11 +92,47 @@ def _rows(alias: str) -> "list[OutboxEvent]":
     return list(OutboxEvent.objects.using(alias).exclude(topic=TASK_QUEUE).order_by("id"))
 
 
-def _record_of(row: "OutboxEvent") -> Message:
-    """Return the record that the relay would send for this row."""
-    from servicekit.outbox import keys  # noqa: PLC0415
+def _event_of(row: "OutboxEvent") -> Envelope:
+    message = _message_of_row(row)
+    has_attributes_in_headers = "ce_specversion" in dict(message.headers())
+    if has_attributes_in_headers and not _is_json_object(message.value()):
+        # `open_record` returns only a JSON object as data, so it decodes just the attributes here.
+        envelope = open_record(cast("Message", replace(message, _value=b"{}")), _AnyType())
+        envelope = replace(envelope, data=message.value())
+    else:
+        envelope = open_record(cast("Message", message), _AnyType())
+    return replace(envelope, partition=None, offset=None)  # An event gets these only when it is sent.
 
-    return cast("Message", _Record(row.topic, keys.for_record(row), bytes(row.value), [("content-type", CONTENT_TYPE.encode())]))
+
+def _is_json_object(value: bytes | None) -> bool:
+    try:
+        parse_object(value)
+    except BadEvent:
+        return False
+    return True
+
+
+def _message_of(event: "Envelope | NewEvent") -> "_Message":
+    """Return the record that a publisher would send for this event."""
+    if not isinstance(event, Envelope):
+        from servicekit.outbox.publishing import now, outbox_row  # noqa: PLC0415
+
+        return _message_of_row(outbox_row(event, now()))
+    topic = topic_of(event.type, event.topic)
+    if event.data is None or isinstance(event.data, bytes):
+        from servicekit.outbox import keys, models, records  # noqa: PLC0415
+
+        mode = records.Mode.TOMBSTONE if event.data is None else records.Mode.BARE
+        value = records.with_options(encode(replace(event, data={})), mode, {}, event.data)
+        return _message_of_row(models.OutboxEvent(topic=topic, key=keys.for_column(event.subject), value=value))
+    return _Message(topic, event.subject.encode(), encode(event), [("content-type", CONTENT_TYPE.encode())])
+
+
+def _message_of_row(row: "OutboxEvent") -> "_Message":
+    from servicekit.outbox.records import record_of  # noqa: PLC0415
+
+    record = record_of(row)
+    return _Message(record.topic, record.key, record.value, list(record.headers.items()))
 
 
 class _AnyType:
@@ -111,7 +143,7 @@ class _AnyType:
 
 
 @dataclass(frozen=True)
-class _Record:
+class _Message:
     """A stand-in for confluent-kafka's `Message`, which Python code cannot create in every release that we support."""
 
     _topic: str
