@@ -47,7 +47,7 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
 
 @pytest.mark.ci
 def test_rebuild_without_a_broker_fails_and_keeps_the_live_projection(client, feed, monkeypatch, settings) -> None:
-    from servicekit.projections import rebuild
+    from servicekit.consuming import rebuild
 
     monkeypatch.setattr(rebuild, "TIMEOUT_SECONDS", 1.0)
     feed.deliver(History("100").create())
