@@ -168,7 +168,7 @@ def test_result_equals_that_of_the_librarys_close(servers, admin, topic):
 @pytest.mark.parametrize("resumes", [False, True], ids=["assigns", "assigns and resumes"])
 def test_queued_assignment_commits_no_record(servers, admin, topic, resumes, monkeypatch):
     """`Consumer.close` commits nothing either. It does not run beside it, because it can deadlock here."""
-    monkeypatch.setattr("tinykraft_wire.client._unread_records.METADATA_TIMEOUT_SECONDS", 60)  # All cases share one broker.
+    monkeypatch.setattr("tinykraft_wire.client.unread_records.METADATA_TIMEOUT_SECONDS", 60)  # All cases share one broker.
 
     def close_before_polling(case, group):
         assigned = []

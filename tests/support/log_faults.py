@@ -1,7 +1,7 @@
 """Finds out which services of a running board report that their database and the Kafka log disagree."""
 
 import requests
-from board_cli.commands._health import LOG_WATCH
+from board_cli.supervisor.health import LOG_WATCH
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 
 

@@ -8,16 +8,17 @@ members of `Layout` (`deployment._former_members`).
 
 ALIASES = {
     "board_cli.clients.people:TIMEOUT_SECONDS": "board_cli.clients.accounts_service:TIMEOUT_SECONDS",
+    "board_cli.commands._health": "board_cli.supervisor.health",
     "board_cli.commands.restore:COMPOSE_COMMAND": "board_cli.deployment.containerized:COMPOSE_RESTORE",
-    "board_cli.commands.status:LOG_WATCH": "board_cli.commands._health:LOG_WATCH",
-    "board_cli.commands.status:MAIL": "board_cli.commands._health:MAIL",
+    "board_cli.commands.status:LOG_WATCH": "board_cli.supervisor.health:LOG_WATCH",
+    "board_cli.commands.status:MAIL": "board_cli.supervisor.health:MAIL",
     "board_cli.commands.status:MAIL_WAITS": "board_cli._retired:MAIL_WAITS",
     "board_cli.commands.status:NEEDS_REPAIR": "board_cli._retired:NEEDS_REPAIR",
     "board_cli.commands.status:NOTED": "board_cli._retired:NOTED",
     "board_cli.commands.status:NOT_READY": "board_cli._retired:NOT_READY",
-    "board_cli.commands.status:OF_TASKS": "board_cli.commands._health:OF_TASKS",
-    "board_cli.commands.status:PROBE_TIMEOUT_SECONDS": "board_cli.commands._health:PROBE_TIMEOUT_SECONDS",
-    "board_cli.commands.status:PROXY": "board_cli.commands._health:PROXY",
+    "board_cli.commands.status:OF_TASKS": "board_cli.supervisor.health:OF_TASKS",
+    "board_cli.commands.status:PROBE_TIMEOUT_SECONDS": "board_cli.supervisor.health:PROBE_TIMEOUT_SECONDS",
+    "board_cli.commands.status:PROXY": "board_cli.supervisor.health:PROXY",
     "board_cli.commands.status:REFUSES_VISITORS": "board_cli._retired:REFUSES_VISITORS",
     "board_cli.compose.generator:ROLES_FILE": "board_cli._retired:ROLES_FILE",
     "board_cli.compose.generator:write": "board_cli.compose.listings:update",
@@ -100,6 +101,7 @@ ALIASES = {
     "board_cli.upkeep.republishing:ACCEPT_SECONDS": "board_cli._retired:ACCEPT_SECONDS",
     "board_cli.upkeep.republishing:SILENCE_SECONDS": "board_cli._retired:SILENCE_SECONDS",
     "board_cli.upkeep.uploads:bucket_of": "board_cli._retired:bucket_of",
+    "board_cli.verify._catching_up": "board_cli.verify.catching_up",
     "board_cli.verify.log_view:VIEW_TYPES": "board_cli._retired:VIEW_TYPES",
 }
 # Released variables that may still be set, and have no effect (ADR 0148).

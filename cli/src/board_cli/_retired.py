@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from board_cli.commands._health import Condition
 from board_cli.deployment.containerized import ComposeDeployment, ContainerDeployment
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.services import ROOT
+from board_cli.supervisor.health import Condition
 from board_cli.upkeep.purging.task import drop_waiting_tasks
 
 VIEW_TYPES = ("article.viewed",)  # `verify` follows `popular.scoring.COUNTS`.

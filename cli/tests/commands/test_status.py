@@ -14,12 +14,13 @@ import pytest
 import requests
 from board_cli.clients.broker_metrics import Finding
 from board_cli.clients.groups import BrokerSilent
-from board_cli.commands import _health, status
-from board_cli.commands._health import Condition, Health
+from board_cli.commands import status
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import ProcessState, State
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
+from board_cli.supervisor import health as process_health
+from board_cli.supervisor.health import Condition, Health
 from tinykraft_cluster.values import Position
 
 REPORT = {"began": "2026-03-01T12:00:00.000Z", "compared": 15, "repaired": 1, "complete": True, "problem": None}
@@ -132,17 +133,17 @@ def test_slow_broker_is_reported_but_counts_as_healthy(board: FakeBoard, capsys:
 
 def test_unreachable_or_starting_process_is_not_healthy() -> None:
     spec = next(spec for spec in Layout(Path("/data"), 1024).processes() if spec.name == "article")
-    assert str(_health.of_process(ProcessState("article", "ready", 1), spec)) == "no answer (ConnectionError)"
-    assert str(_health.of_process(ProcessState("article", "starting", 1), spec)) == "starting"
+    assert str(process_health.of_process(ProcessState("article", "ready", 1), spec)) == "no answer (ConnectionError)"
+    assert str(process_health.of_process(ProcessState("article", "starting", 1), spec)) == "starting"
 
 
 def test_broker_that_does_not_answer_is_not_healthy(monkeypatch: pytest.MonkeyPatch) -> None:
     def hang(url: str, seconds: float) -> None:
         raise status.requests.ReadTimeout
 
-    monkeypatch.setattr(_health, "probe", hang)
+    monkeypatch.setattr(process_health, "probe", hang)
     spec = next(spec for spec in Layout(Path("/data")).processes() if spec.name == "broker-1")
-    assert str(_health.of_process(ProcessState("broker-1", "ready", 1), spec)) == "no answer (ReadTimeout)"
+    assert str(process_health.of_process(ProcessState("broker-1", "ready", 1), spec)) == "no answer (ReadTimeout)"
 
 
 @pytest.mark.parametrize(
@@ -171,7 +172,7 @@ def test_log_fault_is_reported_with_its_remedy(board: FakeBoard, capsys, monkeyp
 
 def test_warning_that_outlasts_a_repair_is_not_reported(tmp_path: Path, capsys, monkeypatch: pytest.MonkeyPatch) -> None:
     healths = iter([Health(Condition.NEEDS_REPAIR, "the log was lost"), Health(Condition.OK)])
-    monkeypatch.setattr(_health, "at_url", lambda url: next(healths))
+    monkeypatch.setattr(process_health, "at_url", lambda url: next(healths))
     state = State(1, 8000, phase="ready", processes=[ProcessState("web worker", "ready", 1, 0)])
     assert status._show_processes(status.Terminal(), state, {spec.name: spec for spec in Layout(tmp_path).processes()})
     assert "needs repair" not in capsys.readouterr().out
@@ -219,4 +220,4 @@ def test_warnings_of_tasks_are_reported_but_count_as_healthy(board: FakeBoard, c
 )
 def test_most_urgent_condition_is_reported(code: int, components: list[str], expected: str) -> None:
     body = {"problems": {"relay": "it waits"}, "warnings": {name: f"about {name}" for name in components}}
-    assert str(_health._of_response(response(code, body))) == expected
+    assert str(process_health._of_response(response(code, body))) == expected

@@ -1,7 +1,7 @@
 """`board verify` names the cause of a lag that does not end."""
 
 from board_cli.services import BUILT_IN_GROUPS
-from board_cli.verify._catching_up import WRITING_CONTINUES, describe_failure
+from board_cli.verify.catching_up import WRITING_CONTINUES, describe_failure
 from tinykraft_cluster.values import Position
 
 

@@ -13,8 +13,6 @@ from board_cli.clients.broker_metrics import find_problems
 from board_cli.clients.cluster_health import silent_nodes
 from board_cli.clients.groups import BrokerSilent, group_positions
 from board_cli.clients.notes import failed_backup_line
-from board_cli.commands import _health
-from board_cli.commands._health import Condition, Health
 from board_cli.deployment import lock, memory
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
@@ -29,6 +27,8 @@ from board_cli.installation import PROGRAM
 from board_cli.processes import newer_shape
 from board_cli.services import SERVICES, TOPICS
 from board_cli.startup import partitions
+from board_cli.supervisor import health as process_health
+from board_cli.supervisor.health import Condition, Health
 from board_cli.terminal import Terminal, plain_table
 from board_cli.upkeep import republishing
 
@@ -102,8 +102,10 @@ def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSp
 
 def _settled_health(process: ProcessState, spec: ProcessSpec, deadline: float) -> Health:
     """Probe a process, and repeat that until the deadline while it asks for a repair, which may just have been made."""
-    while (health := _health.of_process(process, spec)).condition is Condition.NEEDS_REPAIR and time.monotonic() < deadline:
+    health = process_health.of_process(process, spec)
+    while health.condition is Condition.NEEDS_REPAIR and time.monotonic() < deadline:
         time.sleep(POLL_SECONDS)
+        health = process_health.of_process(process, spec)
     return health
 
 
@@ -121,7 +123,7 @@ def _describe(health: Health, name: str) -> tuple[str, str | None]:
 
 def _show_containers(terminal: Terminal, layout: Layout) -> bool:
     """Print the services' health, and return whether all are ready and their databases agree with the log."""
-    healths = {service.name: _health.at_url(f"{layout.url(service)}/readyz") for service in SERVICES.values()}
+    healths = {service.name: process_health.at_url(f"{layout.url(service)}/readyz") for service in SERVICES.values()}
     for name, health in healths.items():
         terminal.say(f"{name}: {health}")
     faults = [fault for service in republishing.publishers() if (fault := republishing.fault(layout, service))]
@@ -144,7 +146,7 @@ def _mail_problem(layout: Layout) -> str | None:
 def _comparison(url: str) -> str:
     """Describe the last run of the job that compares a service's read model with the services that own the data."""
     try:
-        response = probe(f"{url}/v1/comparison", _health.PROBE_TIMEOUT_SECONDS)
+        response = probe(f"{url}/v1/comparison", process_health.PROBE_TIMEOUT_SECONDS)
         if response.status_code == requests.codes.not_found:
             return "not compared yet"
         response.raise_for_status()

@@ -44,7 +44,7 @@ from board_cli.verify import (
     compare_views,
     read_log,
 )
-from board_cli.verify._catching_up import WRITING_CONTINUES, has_grown, known_positions, wait_until_caught_up
+from board_cli.verify.catching_up import WRITING_CONTINUES, has_grown, known_positions, wait_until_caught_up
 from board_cli.verify.delays import Delayed, is_read_view_complete, notifications_of, wait_for_notifications, wait_for_projections
 from board_cli.verify.log_view import UnreadableLog
 from board_cli.verify.notifications import compare_notifications, people_in

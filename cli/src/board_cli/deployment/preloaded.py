@@ -5,12 +5,12 @@ rules out models. The code below services/ is left out, so that a restarted proc
 """
 
 _SERVICEKIT = (
-    *("apps", "consuming.apps", "db.apps", "ids.apps", "outbox.apps", "upkeep.erasing.apps"),
-    *("consuming.comparing", "consuming.projecting", "consuming.runner", "db.plain_sql", "db.pruning", "db.sqlite_lock"),
+    *("apps", "projections.apps", "db.apps", "ids.apps", "outbox.apps", "upkeep.erasing.apps"),
+    *("projections.comparing", "projections.projecting", "consuming.runner", "db.plain_sql", "db.pruning", "db.sqlite_lock"),
     *("management.commands.all_in_one", "management.commands.worker", "outbox.changes", "outbox.waking", "rest.neighbours"),
     *("rest.pagination", "rest.service_key", "runtime.command_line", "runtime.logs", "runtime.periodic", "runtime.public_url"),
     *("consuming.groups", "tasks.jobs", "telemetry.registry", "telemetry.tasks"),
-    *("consuming.marks", "outbox._watermarks", "rest.etags"),
+    *("consuming.marks", "outbox.watermarks", "rest.etags"),
 )
 MODULES = (
     "django.contrib.admindocs.views",  # for the REST framework
@@ -36,7 +36,7 @@ MODULES = (
     "celery.events.dispatcher",
     "celery.fixups.django",
     "tinykraft_celery.transport",
-    "tinykraft_wire.client._unread_records",
+    "tinykraft_wire.client.unread_records",
     "tinykraft_wire.client.offers",
     "tinykraft_wire.client.rights",
     "confluent_kafka.admin",

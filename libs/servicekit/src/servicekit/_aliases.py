@@ -6,6 +6,7 @@ The modules `aliases`, `consuming.apps` and `runtime.worker_commands` are also k
 """
 
 ALIASES = {
+    "servicekit._exports": "servicekit.exports",
     "servicekit.command_line": "servicekit.runtime.command_line",
     "servicekit.consuming.erasing": "servicekit.upkeep.erasing.projections",
     "servicekit.consuming.looking": "servicekit.projections.reads",

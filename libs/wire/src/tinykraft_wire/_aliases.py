@@ -1,6 +1,7 @@
 """Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
 
 ALIASES = {
+    "tinykraft_wire.client._unread_records": "tinykraft_wire.client.unread_records",
     "tinykraft_wire.client.offers:Question": "tinykraft_wire.client.offers:Condition",
     "tinykraft_wire.protocol.codegen:UUIDS_KEPT": "tinykraft_wire.protocol.codegen:UUIDS_CACHED",
     "tinykraft_wire.protocol.compiler:UUIDS_KEPT": "tinykraft_wire.protocol.codegen:UUIDS_CACHED",

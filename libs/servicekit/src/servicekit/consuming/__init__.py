@@ -10,7 +10,7 @@ To follow an event through the code, read the modules `positions`, `runner` and 
 
 from typing import TYPE_CHECKING
 
-from servicekit._exports import lazy_exports
+from servicekit.exports import lazy_exports
 
 __all__ = [
     "Change",

@@ -6,7 +6,7 @@ writes, the event's id and the consumer's position are committed in one transact
 
 from typing import TYPE_CHECKING
 
-from servicekit._exports import lazy_exports
+from servicekit.exports import lazy_exports
 
 __all__ = ["InboxGroup", "RetryLater", "handles", "make_inbox", "progressed", "rebuild_of"]
 

@@ -11,7 +11,7 @@ To follow an event through the code, read the modules `publishing`, `sending.rel
 
 from typing import TYPE_CHECKING
 
-from servicekit._exports import lazy_exports
+from servicekit.exports import lazy_exports
 
 __all__ = ["NewEvent", "enqueue", "now", "publish", "publish_all", "unit_of_work"]
 

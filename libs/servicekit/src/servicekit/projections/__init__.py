@@ -12,7 +12,7 @@ To follow an event through the code, read `servicekit.consuming` first, and then
 
 from typing import TYPE_CHECKING
 
-from servicekit._exports import lazy_exports
+from servicekit.exports import lazy_exports
 
 __all__ = [
     "Change",

@@ -53,7 +53,7 @@ def _finish_rebalances(consumer: "Consumer", *, is_static: bool) -> None:
     # These imports need confluent-kafka, which is installed only where a caller has a consumer.
     from confluent_kafka import KafkaException  # noqa: PLC0415
 
-    from tinykraft_wire.client._unread_records import pause_assignable_partitions  # noqa: PLC0415
+    from tinykraft_wire.client.unread_records import pause_assignable_partitions  # noqa: PLC0415
 
     errors: list[BaseException] = []
     if is_static and not _uses_kip_848(consumer):  # Such a member would lose its place by unsubscribing.
@@ -75,7 +75,7 @@ def _finish_rebalances(consumer: "Consumer", *, is_static: bool) -> None:
 
 def _run_callbacks(consumer: "Consumer") -> list[BaseException]:
     """Poll until nothing is queued, and return what the callbacks have raised."""
-    from tinykraft_wire.client._unread_records import poll_without_consuming  # noqa: PLC0415 - it needs confluent-kafka
+    from tinykraft_wire.client.unread_records import poll_without_consuming  # noqa: PLC0415 - it needs confluent-kafka
 
     errors = []
     for _ in range(_POLLS_MAX):

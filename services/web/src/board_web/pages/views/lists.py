@@ -29,7 +29,7 @@ from board_web.clients.http import part, part_or_none
 from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, PopularList
 from board_web.members.visibility import is_visible
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.pages import _points
+from board_web.pages import points
 from board_web.pages.new_comments import leave_out
 from board_web.pages.paging import Place
 from board_web.pages.read_counts import add_marks, add_views
@@ -403,10 +403,10 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
         items = _without(blocked, board.popular(chosen_day))
     _add_names_and_boards(items)
     for item in items:
-        _points.add_explanation(item)
+        points.add_explanation(item)
     context = {
         "items": items,
-        "formula": _points.formula(items[0]) if items else "",
+        "formula": points.formula(items[0]) if items else "",
         "periods": _PERIODS,
         "ranking": ranking,
         "days": days,
