@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 from django.apps import apps
-from django.db import models
+from django.db import connection, models
 from django.test.utils import isolate_apps
 from servicekit import database_checks
 from wheels import must, run
@@ -152,11 +152,11 @@ def test_with_routers_a_clash_is_a_warning_unless_they_keep_the_tables_apart(
     assert ("servicekit.W005" in project.must("check")) == is_warned
 
 
-def messages_with(monkeypatch: pytest.MonkeyPatch, **options: object) -> list[str]:
+def messages_with(monkeypatch: pytest.MonkeyPatch, fields: dict | None = None, **options: object) -> list[str]:
     """Return the check's messages for the sample service, if that had one more model with these options in its Meta."""
     with isolate_apps():
         meta = type("Meta", (), {"app_label": "shop", **options})
-        model = type("Thing", (models.Model,), {"__module__": "shop.models", "Meta": meta})
+        model = type("Thing", (models.Model,), {"__module__": "shop.models", "Meta": meta, **(fields or {})})
     installed = apps.get_models()
     monkeypatch.setattr(apps, "get_models", lambda: [*installed, model])
     return [f"{message.id} {message.hint}" for message in database_checks.check_table_names()]
@@ -181,6 +181,17 @@ def test_a_clash_names_the_migration_that_creates_our_table(
 ) -> None:
     (message,) = messages_with(monkeypatch, db_table=table)
     assert message.startswith("servicekit.E005") and f"run_before = [{migration!r}]" in message
+
+
+@pytest.mark.parametrize("is_indexed", [True, False])
+def test_a_clash_names_the_indexes_that_both_tables_have(database, monkeypatch: pytest.MonkeyPatch, is_indexed: bool) -> None:
+    (index,) = [
+        name
+        for name, constraint in connection.introspection.get_constraints(connection.cursor(), "consumed_event").items()
+        if constraint["columns"] == ["consumed_at"] and constraint["index"]
+    ]
+    (message,) = messages_with(monkeypatch, {"consumed_at": models.DateTimeField(db_index=is_indexed)}, db_table="consumed_event")
+    assert (index in message) == is_indexed
 
 
 def test_an_unmanaged_model_may_read_our_table(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -72,10 +72,26 @@ def _clash(model: type[Model], our_model: type[Model]) -> CheckMessage:
             f" If the new migration renames your table, add `run_before = [{migration!r}]` to it, so that the name is free in"
             " time, also in a new database. The rows are kept."
         )
+    if indexes := sorted(_index_names(model) & _index_names(our_model)):
+        hint += (
+            f" A renamed table keeps the names of its indexes, and {our_app} needs these too: {', '.join(indexes)}. Free each in"
+            ' that migration, with RunSQL("ALTER INDEX name RENAME TO other_name"), or on SQLite by DROP INDEX and CREATE INDEX.'
+        )
     # As in Django's own check, this is only a warning with routers, because a project may migrate each app to its own database.
     level, letter = (WARNING, "W") if router.routers else (ERROR, "E")
     text = f"Its table {table!r} is also a table of {our_app}, which cannot use another name."
     return CheckMessage(level, text, hint, obj=model, id=f"servicekit.{letter}005")
+
+
+def _index_names(model: type[Model]) -> set[str]:
+    """Return the names of the indexes that Django creates for the model's fields. It derives them from table and column."""
+    names = set()
+    for connection in connections.all():
+        if connection.vendor in databases.VENDORS:
+            editor: Any = connection.schema_editor()  # Django has no public way to get these names.
+            for field in model._meta.local_fields:
+                names |= {str(statement.parts["name"]) for statement in editor._field_indexes_sql(model, field)}
+    return names
 
 
 def _creating_migration(model: type[Model]) -> tuple[str, str] | None:
