@@ -10,7 +10,8 @@ from typing import NamedTuple, Protocol, runtime_checkable
 
 from servicekit.envelope import Envelope
 
-Partition = tuple[str, int]  # The topic and the partition's number.
+Partition = tuple[str, int]
+"""A topic's name and the number of one of its partitions."""
 
 
 @dataclass(frozen=True, slots=True)

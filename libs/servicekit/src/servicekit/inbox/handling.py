@@ -197,6 +197,7 @@ def _check_transaction(key: str) -> None:
 
 
 def make_inbox() -> Inbox:
+    """Return the `Projection` that calls the handlers of all installed apps. Name it as `make_projection` of a `ReplaysView`."""
     autodiscover_modules("consumers")
     return (BatchInbox if getattr(settings, "INBOX_IN_BATCHES", False) else Inbox)(_handlers, _topics)
 
