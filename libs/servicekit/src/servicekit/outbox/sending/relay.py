@@ -32,6 +32,7 @@ from tinykraft_wire.client.failover import with_failover
 
 from servicekit.outbox import databases, lease
 from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.sending import client_log
 from servicekit.outbox.sending.delivery import Delivery
 from servicekit.outbox.sending.failing_topics import FailingTopics
 from servicekit.outbox.sending.pipelining import GAPLESS_SETTINGS, Pipelining
@@ -79,7 +80,7 @@ def make_producer(overrides: Mapping[str, Any] | None = None) -> Producer:
         **kafka_config.for_producer(),
         **(overrides or {}),
     }
-    return Producer(with_failover(config))
+    return Producer(with_failover(client_log.with_logger(config)))
 
 
 class Relay:
