@@ -21,7 +21,18 @@ from board_cli.installation import tinykraft
 from mail_server import MailServer
 from peers.postgresql import PostgresMissing, binaries, postgresql
 from peers.valkey import valkey as valkey_server
-from promises import app_user, club, corrected, handed_over, kept_records, moved_in, private_club, site_settings, stored
+from promises import (
+    app_user,
+    club,
+    corrected,
+    handed_over,
+    kept_records,
+    moved_in,
+    outbox_rows,
+    private_club,
+    site_settings,
+    stored,
+)
 from promises.stored import TESTDATA, Services
 from redis import Redis
 from repeats import soak_after
@@ -84,6 +95,8 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
             app_user.check(board, services, story["app_user"])
         if "handed_over" in story:
             handed_over.check(board, services, story["handed_over"])
+        if "outbox_rows" in story:
+            assert outbox_rows.observe(services) == story["outbox_rows"]
         if "moved_in" in story:
             check_moved_in(board, services, story["moved_in"], mail, tmp_path / "backups")
         if "club" in story:
@@ -148,6 +161,8 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
                 app_user.check(board, services, story["app_user"])
             if "handed_over" in story:
                 handed_over.check(board, services, story["handed_over"])
+            if "outbox_rows" in story:
+                assert outbox_rows.observe(services) == story["outbox_rows"]
             if "moved_in" in story:
                 check_moved_in(board, services, story["moved_in"], mail, tmp_path / "backups")
             if "club" in story:

@@ -26,7 +26,18 @@ from confluent_kafka import TopicPartition
 from mail_server import MailServer
 from peers.postgresql import postgresql
 from peers.valkey import valkey as valkey_server
-from promises import app_user, club, corrected, handed_over, kept_records, moved_in, private_club, site_settings, stored
+from promises import (
+    app_user,
+    club,
+    corrected,
+    handed_over,
+    kept_records,
+    moved_in,
+    outbox_rows,
+    private_club,
+    site_settings,
+    stored,
+)
 from promises.stored import Services
 from redis import Redis
 from running_board import NO_LIMITS, EmbeddedBoard, RunningBoard
@@ -136,6 +147,11 @@ def has_hand_overs(services: Services) -> bool:
     return (services.checkout / "services/notification/src/notification/migrations/0007_hand_overs.py").exists()
 
 
+def has_bare_records(services: Services) -> bool:
+    """Headers, bare payloads and tombstones in the outbox came with format 20."""
+    return (services.checkout / "libs/servicekit/src/servicekit/outbox/records.py").exists()
+
+
 def python_of(checkout: Path) -> Path:
     """The present checkout's environment may be `.venv-board`, or the one that BOARD_VENV names, and this program runs in it."""
     return Path(sys.executable) if checkout == ROOT else checkout / ".venv/bin/python"
@@ -192,6 +208,8 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
     finally:
         run("down")
     keep_mail_waiting(services, story)
+    if has_bare_records(services):
+        story["outbox_rows"] = outbox_rows.tell_story(services)
     return story
 
 
@@ -222,6 +240,8 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
             if has_mail_task(services):
                 club.ask_for_a_mail(board)
             keep_mail_waiting(services, story)
+            if has_bare_records(services):
+                story["outbox_rows"] = outbox_rows.tell_story(services)
             story |= tell_story(board, services)
             story["answers"] = answers(board, story)
         for name, database in services.databases.items():
