@@ -1,7 +1,7 @@
 """A transactional outbox and inbox for Django over Kafka, and the infrastructure that the board's services share.
 
-The public API is what `outbox`, `inbox`, `consuming`, `projections` and `envelope` list in `__all__`, and the few modules of
-optional features that their docstrings name.
+The public API is what `outbox`, `inbox`, `consuming`, `projections`, `envelope` and `testing` list in `__all__`, and the few
+modules of optional features that their docstrings name.
 """
 
 from tinykraft_wire.aliases import install
