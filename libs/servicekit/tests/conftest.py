@@ -10,6 +10,7 @@ import pytest
 from board_events.catalog import CATALOG
 from confluent_kafka import ConsumerGroupTopicPartitions, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
+from django.db import connections
 from peers.valkey import ValkeyServer, valkey
 from servicekit.consuming.positions import DependencyDown, Step
 from servicekit.consuming.runner import GroupConsumer
@@ -185,7 +186,14 @@ def consumer(kafka, topic, name, diary) -> GroupConsumer:
 @contextmanager
 def _running(*consumers: GroupConsumer) -> Iterator[None]:
     stop = threading.Event()
-    threads = [threading.Thread(target=consumer.run, args=(stop,), daemon=True) for consumer in consumers]
+
+    def run(consumer: GroupConsumer) -> None:
+        try:
+            consumer.run(stop)
+        finally:
+            connections.close_all()  # Those of this thread, which an inbox has opened.
+
+    threads = [threading.Thread(target=run, args=(consumer,), daemon=True) for consumer in consumers]
     for thread in threads:
         thread.start()
     try:

@@ -14,7 +14,7 @@ import pytest
 from django.db import transaction
 from django.test import TestCase as DjangoCase
 from servicekit.envelope import BadEvent, Envelope
-from servicekit.inbox import RetryLater, handles, handling
+from servicekit.inbox import TOMBSTONE, Record, RetryLater, decoders, decodes, handles, handling, plain_json
 from servicekit.inbox.models import ConsumedPosition
 from servicekit.outbox import NewEvent, enqueue, now, publish, unit_of_work
 from servicekit.outbox.publishing import publish_all
@@ -138,6 +138,32 @@ def test_an_event_that_no_handler_takes_fails(received: list[Envelope], event_ty
     with pytest.raises(AssertionError, match=f"no handler takes '{event_type}' on the topic '{topic}'"):
         deliver(NewEvent(event_type, 7, {}, topic=topic))
     assert received == []
+
+
+@on_sqlite
+def test_a_record_goes_through_its_topics_decoder(received: list[Envelope], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(decoders, "_decoders", {})
+    record = Record("orders", '{"type": "order.placed", "item": "차"}', key="7")
+    with pytest.raises(BadEvent, match="give it a decoder"):
+        deliver(record)
+    decodes("orders")(plain_json)
+    deliver(record)
+    deliver(record)  # Without an id, a producer's duplicate is another event.
+    assert [(event.subject, event.data["item"]) for event in received] == [("7", "차")] * 2
+    with pytest.raises(TypeError, match=r"pass json\.dumps"):
+        deliver(Record("orders", {"type": "order.placed"}))
+
+
+@on_sqlite
+def test_a_tombstone_is_delivered_once_to_a_handler_that_asks(received: list[Envelope]) -> None:
+    with pytest.raises(AssertionError, match="no handler takes"):
+        deliver(Record("orders", None, b"7"))
+    handles(TOMBSTONE, topic="orders")(received.append)
+    deliver(Record("orders", None, b"7"))
+    with unit_of_work():
+        publish(NewEvent("order.deleted", 8, None, topic="orders", tombstone=True))
+    deliver(deliver(*published()))
+    assert [(event.subject, event.is_tombstone) for event in received] == [("7", True), ("8", True)]
 
 
 @on_sqlite

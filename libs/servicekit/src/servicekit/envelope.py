@@ -171,6 +171,7 @@ class Envelope(Generic[Data_co]):
     - `republished` is set if nothing has happened, and the event only restates the current state. It is the time when that
       republish began.
     - `topic`, `partition` and `offset` say where a consumer has read the event. They are not part of the event itself.
+    - `is_tombstone` says that its record has no value, which on a compacted topic deletes the key.
     - `traceparent` is the W3C trace context of an event that was published inside a trace.
     """
 
@@ -190,6 +191,7 @@ class Envelope(Generic[Data_co]):
     traceparent: str | None = field(default=None, compare=False)
     partition: int | None = field(default=None, compare=False)
     offset: int | None = field(default=None, compare=False)
+    is_tombstone: bool = field(default=False, compare=False)
 
 
 def format_time(time: datetime) -> str:

@@ -4,14 +4,14 @@ They need only the test's database, and no Kafka, Valkey or worker. They work in
 and with pytest-django. Each event is encoded and decoded by the code that does so in production.
 """
 
-from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, cast
+import itertools
+from dataclasses import replace
+from typing import TYPE_CHECKING
 
-from confluent_kafka import TIMESTAMP_NOT_AVAILABLE, Message
 from django.test.testcases import DatabaseOperationForbidden  # type: ignore[attr-defined]
 
 from servicekit.consuming.positions import Step
-from servicekit.consuming.records import Headers, open_record
+from servicekit.consuming.records import Record, read_cloud_event
 from servicekit.envelope import CONTENT_TYPE, BadEvent, Envelope, UnknownType, encode, parse_object, topic_of
 from servicekit.outbox import databases
 from servicekit.outbox.databases import MissingTransactionWarning
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from servicekit.outbox.publishing import NewEvent
 
 __all__ = ["MissingTransactionWarning", "deliver", "published"]
+_offsets = itertools.count(1)
 
 
 def published(event_type: str | None = None, *, topic: str | None = None, using: str | None = None) -> list[Envelope]:
@@ -38,30 +39,28 @@ def published(event_type: str | None = None, *, topic: str | None = None, using:
     return [event for event in events if event_type in (None, event.type)]
 
 
-def deliver(event: "Envelope | NewEvent") -> Envelope:
+def deliver(event: "Envelope | NewEvent | Record") -> Envelope:
     """Call the inbox's handlers for an event, in one transaction, as the worker does. Returns the event as they have got it.
 
     A `NewEvent` gets a new id each time. An `Envelope` keeps its id, so a second delivery is a duplicate and calls no handler.
-    An `Envelope` has no headers, and one with a `dict` is sent whole. For headers or a bare `dict`, pass a `NewEvent`.
+    An `Envelope` has no headers, and one with a `dict` is sent whole. For headers or a bare `dict`, pass a `NewEvent`. A `Record`
+    is what another program has written. It goes through its topic's decoder, at a new offset each time unless it has one.
 
-    Nothing is retried: a handler's exception, also `RetryLater`, rolls the transaction back and reaches the caller. Raises
-    AssertionError if no handler takes this type on this topic, and ValueError or BadEvent for an event that `publish` refuses.
+    Nothing is retried: an exception of a decoder or a handler, also `RetryLater`, reaches the caller, and the transaction is
+    rolled back. Raises AssertionError if no handler takes this type on this topic, and ValueError or BadEvent for an event that
+    `publish` refuses or that would become a dead letter.
     """
-    return _deliver_record(cast("Message", _message_of(event)))
-
-
-def _deliver_record(record: Message) -> Envelope:
     from servicekit.inbox.handling import make_inbox  # noqa: PLC0415
 
-    inbox, topic = make_inbox(), str(record.topic())
+    inbox, record = make_inbox(), _record_of(event)
     try:
-        envelope = open_record(record, inbox.types)
+        envelope = inbox.decode_record(replace(record, offset=record.offset or next(_offsets)))
     except UnknownType as error:
-        raise _no_handler(error.type, topic) from None
-    if not inbox.reads(topic) or not inbox.subscriptions(envelope.type, topic):
-        raise _no_handler(envelope.type, topic)
+        raise _no_handler(error.type, record.topic) from None
+    if not inbox.reads(record.topic) or not inbox.subscriptions_of(envelope, record.topic):
+        raise _no_handler(envelope.type, record.topic)
     # A repeated step, as in the replay of a dead letter, needs no stored position.
-    inbox.apply(Step(topic, partition=0, expected=0, next=1, is_repeated=True), envelope)
+    inbox.apply(Step(record.topic, partition=0, expected=0, next=1, is_repeated=True), envelope)
     return envelope
 
 
@@ -93,14 +92,14 @@ def _rows(alias: str) -> "list[OutboxEvent]":
 
 
 def _event_of(row: "OutboxEvent") -> Envelope:
-    message = _message_of_row(row)
-    has_attributes_in_headers = "ce_specversion" in dict(message.headers())
-    if has_attributes_in_headers and not _is_json_object(message.value()):
-        # `open_record` returns only a JSON object as data, so it decodes just the attributes here.
-        envelope = open_record(cast("Message", replace(message, _value=b"{}")), _AnyType())
-        envelope = replace(envelope, data=message.value())
+    record = _record_of_row(row)
+    has_attributes_in_headers = "ce_specversion" in record.headers
+    if has_attributes_in_headers and not _is_json_object(record.value):
+        # Only a JSON object can be read as an event's data, so this decodes just the attributes.
+        envelope = read_cloud_event(replace(record, value=b"{}"), _AnyType())
+        envelope = replace(envelope, data=record.value, is_tombstone=record.value is None)
     else:
-        envelope = open_record(cast("Message", message), _AnyType())
+        envelope = read_cloud_event(record, _AnyType())
     return replace(envelope, partition=None, offset=None)  # An event gets these only when it is sent.
 
 
@@ -112,27 +111,39 @@ def _is_json_object(value: bytes | None) -> bool:
     return True
 
 
-def _message_of(event: "Envelope | NewEvent") -> "_Message":
+def _record_of(event: "Envelope | NewEvent | Record") -> Record:
     """Return the record that a publisher would send for this event."""
+    if isinstance(event, Record):  # As Kafka's client does, take a text for its bytes in UTF-8.
+        headers = {name: _as_bytes(value) for name, value in event.headers.items()}
+        return replace(event, key=_as_bytes(event.key), value=_as_bytes(event.value), headers=headers)
     if not isinstance(event, Envelope):
         from servicekit.outbox.publishing import now, outbox_row  # noqa: PLC0415
 
-        return _message_of_row(outbox_row(event, now()))
+        return _record_of_row(outbox_row(event, now()))
     topic = topic_of(event.type, event.topic)
-    if event.data is None or isinstance(event.data, bytes):
+    payload = None if event.is_tombstone else event.data
+    if payload is None or isinstance(payload, bytes):
         from servicekit.outbox import keys, models, records  # noqa: PLC0415
 
-        mode = records.Mode.TOMBSTONE if event.data is None else records.Mode.BARE
-        value = records.with_options(encode(replace(event, data={})), mode, {}, event.data)
-        return _message_of_row(models.OutboxEvent(topic=topic, key=keys.for_column(event.subject), value=value))
-    return _Message(topic, event.subject.encode(), encode(event), [("content-type", CONTENT_TYPE.encode())])
+        mode = records.Mode.TOMBSTONE if payload is None else records.Mode.BARE
+        value = records.with_options(encode(replace(event, data={})), mode, {}, payload)
+        return _record_of_row(models.OutboxEvent(topic=topic, key=keys.for_column(event.subject), value=value))
+    return Record(topic, encode(event), event.subject.encode(), {"content-type": CONTENT_TYPE.encode()})
 
 
-def _message_of_row(row: "OutboxEvent") -> "_Message":
+def _as_bytes(value: object) -> bytes | None:
+    if value is None or isinstance(value, bytes):
+        return value
+    if not isinstance(value, str):
+        raise TypeError(f"a record has bytes, a text or None, found {value!r}; for JSON, pass json.dumps(...)")
+    return value.encode()
+
+
+def _record_of_row(row: "OutboxEvent") -> Record:
     from servicekit.outbox.records import record_of  # noqa: PLC0415
 
-    record = record_of(row)
-    return _Message(record.topic, record.key, record.value, list(record.headers.items()))
+    sent = record_of(row)
+    return Record(sent.topic, sent.value, sent.key, sent.headers)
 
 
 class _AnyType:
@@ -140,34 +151,3 @@ class _AnyType:
 
     def __contains__(self, event_type: object) -> bool:
         return True
-
-
-@dataclass(frozen=True)
-class _Message:
-    """A stand-in for confluent-kafka's `Message`, which Python code cannot create in every release that we support."""
-
-    _topic: str
-    _key: bytes | None
-    _value: bytes | None
-    _headers: Headers
-
-    def topic(self) -> str:
-        return self._topic
-
-    def key(self) -> bytes | None:
-        return self._key
-
-    def value(self) -> bytes | None:
-        return self._value
-
-    def headers(self) -> Headers:
-        return self._headers
-
-    def partition(self) -> int:
-        return 0
-
-    def offset(self) -> int:
-        return 0
-
-    def timestamp(self) -> tuple[int, int]:
-        return TIMESTAMP_NOT_AVAILABLE, -1

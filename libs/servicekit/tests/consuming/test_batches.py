@@ -8,7 +8,7 @@ import threading
 import uuid
 from dataclasses import replace
 from itertools import pairwise
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 from board_events import article, comment
@@ -17,7 +17,7 @@ from event_histories import History, posts
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from redis.connection import Connection
-from servicekit.consuming import batches, runner
+from servicekit.consuming import applying, batches, runner
 from servicekit.consuming.applying import RecordProcessor
 from servicekit.consuming.assignment import Assignment
 from servicekit.consuming.commits import OffsetCommits
@@ -194,16 +194,16 @@ def test_subclasses_that_override_apply_see_every_event(valkey_server, name) -> 
 
 
 def batch_sizes(projection, items):
-    projection.apply_all = Mock(wraps=projection.apply_all)
-    Member(projection).process(as_messages(items))
-    return [len(call.args[1]) for call in projection.apply_all.call_args_list]
+    with patch.object(applying, "write_batch", wraps=applying.write_batch) as write:
+        Member(projection).process(as_messages(items))
+    return [len(call.args[1]) for call in write.call_args_list]
 
 
 def test_batches_continue_after_a_bad_record(valkey_server, name) -> None:
     assert batch_sizes(journal(valkey_server, name), [*records(posts()), ("100", b"{"), *records(posts())]) == [12, 12]
 
 
-@pytest.mark.parametrize(("size", "expected"), [(400_000, [2, 2]), (1_100_000, [1, 1, 1])])
+@pytest.mark.parametrize(("size", "expected"), [(400_000, [2, 2]), (1_100_000, [1, 1, 1, 1])])
 def test_batch_is_bounded_in_bytes(valkey_server, name, diary, size, expected) -> None:
     events = posts()[:4]
     padded = [(subject, value.ljust(size)) for subject, value in records(events)]
@@ -332,11 +332,21 @@ def test_error_of_the_client_ends_a_poll_after_the_records_before_it(valkey_serv
     assert diary.taken("events") == 2
 
 
-def test_end_notice_before_a_jump_of_the_offsets_keeps_its_place() -> None:
+@pytest.mark.parametrize(("offset", "expected"), [(1, [3, 1]), (3, [3]), (5, [5])])
+def test_end_notice_keeps_its_place_only_before_a_jump_back(offset, expected) -> None:
     end = Message(topic="events", partition=0, offset=3, error=KafkaError(KafkaError._PARTITION_EOF))
-    after_jump = Message(topic="events", partition=0, offset=5, value=b"{}")
-    handled = batches._apply_in_batches([end, after_jump], lambda pending: batches.Batch())
-    assert [message.offset() for message in handled] == [3, 5]
+    record = Message(topic="events", partition=0, offset=offset, value=b"{}")
+    assert [message.offset() for message in batches.with_ends_last([end, record])] == expected
+
+
+def test_released_apply_batch_applies_the_leading_records(valkey_server, name, diary) -> None:
+    projection, events = journal(valkey_server, name), posts()
+    log = as_messages([*records(events), ("100", b"{"), *records(posts())])
+    batch = batches.apply_batch(projection, log, projection.store.begin(PARTITIONS))
+    assert batch.envelopes == events and diary.has_all(events)
+    failing = as_messages(records([History("3").comment(), History("3").hide()]))
+    other = journal(valkey_server, f"{name}-2")
+    assert batches.apply_batch(other, failing, other.store.begin(PARTITIONS)).failed_count == 2
 
 
 def test_batch_refuses_an_event_that_was_not_read_from_kafka(valkey_server, name) -> None:

@@ -41,6 +41,7 @@ def test_dead_letter_is_the_original_record_with_headers_that_give_the_reason(ka
     assert (letter.key(), letter.value()) == (key, value)
     headers = dict(letter.headers() or [])
     assert headers.pop("dlt.time").endswith(b"Z")
+    assert int(headers.pop("dlt.timestamp")) == message.timestamp()[1]
     assert headers == {
         "trace": b"t-1",
         "dlt.reason": b"body: it is not JSON",
@@ -106,4 +107,4 @@ def test_a_dead_letter_without_an_offset_is_not_acknowledged(monkeypatch: pytest
     producer = Mock(produce=lambda topic, on_delivery, **record: on_delivery(None, Mock(offset=lambda: None)))
     monkeypatch.setattr(dead_letters, "Producer", lambda config: producer)
     with pytest.raises(DeadLetterFailed, match="without an offset"):
-        DeadLetters("127.0.0.1:9", GROUP).send(Mock(spec=Message, **{"headers.return_value": None}), "a reason")
+        DeadLetters("127.0.0.1:9", GROUP).send(Message(topic="orders", partition=0, offset=0), "a reason")

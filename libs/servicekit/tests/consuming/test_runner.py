@@ -194,11 +194,11 @@ def test_stopped_consumer_commits_its_progress_and_leaves_the_group(kafka, topic
     assert 0 < sum(position or 0 for position in positions.values()) < len(events)
 
 
-def bad_bodies() -> Iterator[tuple[str, bytes | None]]:
+def bad_bodies() -> Iterator[tuple[str, bytes]]:
     """Yield a description and a record value for each way in which a record can be invalid."""
     good = json.loads(encode(History("100").create()))
     yield "no JSON", b"{"
-    yield "nothing", None
+    yield "empty", b""
     yield "not UTF-8", b'"\xff"'
     yield "no object", b"[]"
     yield "no id", json.dumps({**good, "id": ""}).encode()

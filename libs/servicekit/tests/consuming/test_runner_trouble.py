@@ -183,16 +183,17 @@ def test_consumer_continues_in_a_newly_swapped_in_generation(kafka, topic, diary
         wait_until(lambda: diary.events("100") == [first.id, second.id], "the next effect")
 
 
-def test_unexpected_offset_is_accepted_only_when_it_is_fetched_a_second_time(consumer, topic, diary, store) -> None:
-    """A record beyond the position may be left over from before a seek. If it arrives again, the log really has a gap."""
+def test_offset_before_the_position_is_accepted_only_when_it_is_fetched_a_second_time(consumer, topic, diary, store) -> None:
+    """The client may have fetched the record twice. If it arrives again after a seek, the log really ends before the position."""
     store.begin([(topic, 0)])
-    consumer._assignment.positions[topic, 0] = 0
+    store.skip(Step(topic, 0, 0, 9))
+    consumer._assignment.positions[topic, 0] = 9
     event = History("100").create()
-    message = Message(topic=topic, partition=0, offset=5, key=b"100", value=encode(event))
+    poll = [Message(topic=topic, partition=0, offset=5, key=b"100", value=encode(event))]
     with pytest.raises(PositionMoved):
-        consumer._records._process_one(message)
-    assert store.positions([(topic, 0)]) == {(topic, 0): 0}
-    consumer._records._process_one(message)
+        consumer._records.process(None, poll, threading.Event())
+    assert store.positions([(topic, 0)]) == {(topic, 0): 9}
+    consumer._records.process(None, poll, threading.Event())
     assert diary.events("100") == [event.id]
     assert store.positions([(topic, 0)]) == {(topic, 0): 6}
 

@@ -5,7 +5,8 @@ committed offset, says where reading continues. A `ConsumerGroup` collects the h
 to `servicekit.projections`. For a store of your own, implement `Projection` and `Positions`, and run a `GroupConsumer`.
 For rows of Django models, use `servicekit.inbox`. The module `replay_api`, which serves `POST /v1/replays`, is public too.
 
-To follow an event through the code, read the modules `positions`, `runner` and `applying` in this order.
+To follow an event through the code, read `runner`, which polls, and `applying`, which calls the projection. That is
+`servicekit.inbox.handling` or `servicekit.projections.projecting`. The module `positions` has the interfaces between them.
 """
 
 from typing import TYPE_CHECKING

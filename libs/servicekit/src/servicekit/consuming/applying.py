@@ -1,33 +1,66 @@
-"""Applies the messages of one poll to a projection, in the order of each partition.
+"""Applies the messages of one poll to a projection, batch by batch, in the order of each partition.
 
-A record is done when its effect, or its dead letter, is stored together with the new position. A `Step` is a compare-and-set of
-one position, and `store.skip` makes one without an effect. `crash_points.reach` does nothing, except in tests that kill the
+A record is done when its effect, or its dead letter, is stored together with the new position. If a batch of several records
+fails, each of them is taken again as a batch of one, so that only the record at fault is retried. A `Step` is a compare-and-set
+of one position, and `store.skip` makes one without an effect. `crash_points.reach` does nothing, except in tests that kill the
 process there.
 """
 
 import logging
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import partial
 from itertools import groupby
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message
+from confluent_kafka import Consumer, KafkaException, Message
 
 from servicekit.consuming.assignment import Assignment
-from servicekit.consuming.batches import Batch, _apply_in_batches, apply_batch
-from servicekit.consuming.continuity import offsets_of
+from servicekit.consuming.batches import Batch, TakesBatches, leading_batch, with_ends_last
 from servicekit.consuming.failures import FailedRecords
-from servicekit.consuming.log_ends import is_end
-from servicekit.consuming.positions import DependencyDown, PositionMoved, Projection, Step
+from servicekit.consuming.positions import (
+    BatchRefused,
+    DependencyDown,
+    NewerShape,
+    Partition,
+    PositionMoved,
+    Projection,
+    Step,
+)
 from servicekit.consuming.progress import ReadingProgress
-from servicekit.consuming.records import open_record, partition_of
+from servicekit.consuming.records import decoder_of, partition_of
 from servicekit.consuming.redundant import RedundantRecords, header_of
+from servicekit.consuming.retries import RetryLater
 from servicekit.correlation import correlated
-from servicekit.envelope import BadEvent, UnknownType
+from servicekit.envelope import BadEvent, Envelope, NewerVersion
 from servicekit.runtime import crash_points
+from servicekit.runtime.kafka_reader import is_end
 from servicekit.telemetry.events import processed_batch, processing
 
 log = logging.getLogger("servicekit.consuming.runner")
+_batch_log = logging.getLogger("servicekit.consuming.batches")
+# No record is at fault for these errors, so they count against no retries, and the consumer's loop deals with them.
+STORE_ERRORS = (PositionMoved, DependencyDown, NewerShape)
+
+
+def write_batch(projection: Projection, batch: Batch, positions: Mapping[Partition, int]) -> None:
+    """Run the handlers of a batch, and move its partitions on from `positions`, in one transaction of the projection."""
+    steps = [Step(*partition, positions[partition], after) for partition, after in batch.positions.items()]
+    if batch.envelopes:
+        crash_points.reach("consumer.before-effect")
+    if len(batch) > 1:
+        projection.apply_all(steps, batch.envelopes)  # type: ignore[attr-defined]  # Only `TakesBatches` gets several records.
+    elif batch.envelopes:
+        projection.apply(steps[0], batch.envelopes[0])
+    else:
+        projection.store.skip(steps[0])
+
+
+def log_failed_batch(batch: Batch, error: Exception) -> None:
+    """Log why the records of a batch are taken one by one, unless a handler or the store has asked for that."""
+    if not isinstance(error, RetryLater | BatchRefused):
+        _batch_log.error("a batch of %d records has failed; they are taken one by one", len(batch), exc_info=error)
 
 
 class RecordProcessor:
@@ -45,118 +78,135 @@ class RecordProcessor:
     ) -> None:
         self._group, self._projection = group, projection
         self._assignment, self._progress, self._failed, self._redundant = assignment, progress, failed, redundant
+        self._decode = decoder_of(projection)
+        self._takes_batches = isinstance(projection, TakesBatches)
         self.skipped_unknown = 0  # Counts the records whose type has no handler.
 
     def process(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
         """Process the messages. Each run of redundant records (republished copies of applied ones) is skipped in one write."""
         if self._redundant is None or not any(map(header_of, messages)):
-            self._process_all(consumer, messages, stop)
+            self._process(consumer, messages, stop)
             return
-        positions = self._assignment.positions
         for (partition, header), group in groupby(messages, lambda message: (partition_of(message), header_of(message))):
             if stop.is_set():
                 return
             run = list(group)
-            is_ready = partition in positions and not self._failed.is_waiting(partition)
-            if header and is_ready and (step := self._redundant.step_over(partition, positions[partition], run)):
+            position = self._ready_positions().get(partition)
+            if header and position is not None and (step := self._redundant.step_over(partition, position, run)):
                 self._projection.store.skip(step)
-                self._assignment.advance(partition, step.next)
-                self._progress.left_end(partition)
+                self._advance({partition: step.next})
             else:
-                self._process_all(consumer, run, stop)
+                self._process(consumer, run, stop)
 
     def retry_due(self, consumer: Consumer, stop: threading.Event) -> None:
         """Process the failed records whose next try is due."""
         for partition in self._failed.due_partitions():
             if stop.is_set():
                 return
-            self._process_one(self._failed.take(consumer, partition))
+            self._process(consumer, [self._failed.take(consumer, partition)], stop)
 
-    def _process_all(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
-        for message in _apply_in_batches(messages, self._process_batch):
-            if stop.is_set():
-                return
-            # Drop the records after one that waits for a retry. They are fetched again when that one is done.
-            if not self._failed.is_waiting(partition_of(message)):
-                self._assignment.check_range(consumer, message)
-                self._pass_markers(consumer, message)
-                self._process_one(message)
+    def _process(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
+        """Process messages from the client. Each is a record, the end of a partition, or an error."""
+        pending = with_ends_last(messages)
+        while pending and not stop.is_set():
+            first, done = pending[0], 1
+            partition = partition_of(first)
+            if self._failed.is_waiting(partition):
+                pass  # The records behind one that waits for a retry are fetched again when that one is done.
+            elif first.error() is not None and not is_end(first):
+                raise KafkaException(first.error())
+            elif partition not in self._assignment.positions:
+                pass  # The partition was revoked after this message was fetched.
+            elif is_end(first):
+                self._reach_end(consumer, first)
+            else:
+                done = self._apply_batch(consumer, pending if self._takes_batches else [first], stop)
+            del pending[:done]
 
-    def _process_batch(self, messages: Sequence[Message]) -> Batch:
-        """Apply the leading records in one transaction if the projection supports that, and return them."""
-        positions = {key: offset for key, offset in self._assignment.positions.items() if not self._failed.is_waiting(key)}
-        first_partition = partition_of(messages[0])
-        if messages[0].error() is None and messages[0].offset() == positions.get(first_partition):
-            self._progress.stalls.trying(first_partition, positions[first_partition])  # /readyz names it if the batch hangs.
-        start_ns = time.time_ns()
-        batch = apply_batch(self._projection, messages, positions)
-        if batch:
-            for partition, position in batch.positions.items():
-                self._assignment.advance(partition, position)
-                self._progress.left_end(partition)
+    def _apply_batch(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> int:
+        """Apply as many leading records as fit into one transaction, and return their number."""
+        first = messages[0]
+        partition = partition_of(first)
+        self._assignment.check_range(consumer, first)
+        self._assignment.check_gap(partition, int(first.offset() or 0))
+        self._progress.left_end(partition)
+        self._progress.stalls.trying(partition, self._assignment.positions[partition])  # /readyz names it if the batch hangs.
+        positions = self._ready_positions()
+        try:
+            batch = leading_batch(messages, positions, self._decode, partial(self._assignment.is_next, consumer))
+        except (DependencyDown, NewerVersion):
+            raise
+        except Exception as error:  # noqa: BLE001 - the record is retried or becomes a dead letter
+            self._fail(first, None, error)
+            return 1
+        try:
+            with self._traced(batch):
+                write_batch(self._projection, batch, positions)
+        except STORE_ERRORS:
+            raise
+        except Exception as error:
+            if len(batch) > 1:
+                log_failed_batch(batch, error)
+                for message in messages[: len(batch)]:
+                    self._process(consumer, [message], stop)
+            elif batch.envelopes:
+                with correlated(batch.envelopes[0].correlationid):
+                    self._fail(first, batch.envelopes[0], error)
+            else:
+                raise
+        else:
             self.skipped_unknown += len(batch.skipped)
             if batch.envelopes:
-                processed_batch(self._group, batch.envelopes, start_ns)  # Tracing and metrics.
                 self._failed.note_success()
-            crash_points.reach("consumer.after-effect-before-commit")
-        return batch
+            self._advance(batch.positions)
+        return len(batch)
 
-    def _pass_markers(self, consumer: Consumer, message: Message) -> None:
-        """At the end of a partition, advance the position past transaction markers and aborted records.
+    def _fail(self, message: Message, envelope: Envelope | None, error: Exception) -> None:
+        """Schedule the record's retry, or send its dead letter. Without an `envelope`, the record could not be decoded."""
+        partition = partition_of(message)
+        step = Step(*partition, self._assignment.positions[partition], int(message.offset() or 0) + 1)
+        if envelope is None and isinstance(error, BadEvent):
+            self._failed.dead_letter(message, step, str(error))
+        else:
+            self._failed.retry_or_dead_letter(message, step, envelope, error)
+        if not self._failed.is_waiting(partition):
+            self._advance({partition: step.next})
+
+    def _advance(self, positions: Mapping[Partition, int]) -> None:
+        """Note that the store has these positions now."""
+        for partition, position in positions.items():
+            self._assignment.advance(partition, position)
+            self._progress.left_end(partition)
+        crash_points.reach("consumer.after-effect-before-commit")
+
+    def _reach_end(self, consumer: Consumer, notice: Message) -> None:
+        """Note the end of a partition, and advance its position past trailing transaction markers and aborted records.
 
         They take up offsets but are never delivered, so the position would otherwise stay below the end and look like lag.
         """
-        if not is_end(message):
-            return
-        partition, end = partition_of(message), int(message.offset() or 0)
-        position = self._assignment.positions.get(partition, end)
-        # If the log begins after the position, the gap has deleted records, which must not be passed as markers.
-        if position < end and offsets_of(consumer, partition).start <= position:
+        self._assignment.check_range(consumer, notice)
+        partition, end = partition_of(notice), int(notice.offset() or 0)
+        position = self._assignment.positions[partition]
+        if end > position:
             self._assignment.check_gap(partition, end)
-            self._assignment.forget_gap(partition)
-            self._projection.store.skip(Step(*partition, position, end))
-            self._assignment.advance(partition, end)
+            if self._assignment.is_next(consumer, partition, position, end):
+                self._projection.store.skip(Step(*partition, position, end))
+                self._assignment.advance(partition, end)
+        self._progress.reached_end(partition)
 
-    def _process_one(self, message: Message) -> None:
-        """Process one message from the client, which is a record, the end of a partition, or an error."""
-        error = message.error()
-        if error is not None and error.code() != KafkaError._PARTITION_EOF:
-            raise KafkaException(error)
-        partition, offset = partition_of(message), int(message.offset() or 0)
-        position = self._assignment.positions.get(partition)
-        if position is None:  # The partition was revoked after this message was fetched.
-            return
-        if error is not None:
-            self._progress.reached_end(partition)
-            return
-        self._progress.left_end(partition)
-        self._assignment.check_gap(partition, offset)
-        self._progress.stalls.trying(partition, position)
-        self._apply(message, Step(*partition, position, offset + 1))
-        if not self._failed.is_waiting(partition):
-            self._assignment.advance(partition, offset + 1)
-            crash_points.reach("consumer.after-effect-before-commit")
+    def _ready_positions(self) -> dict[Partition, int]:
+        """Return the positions of the assigned partitions in which no record waits for a retry."""
+        return {key: offset for key, offset in self._assignment.positions.items() if not self._failed.is_waiting(key)}
 
-    def _apply(self, message: Message, step: Step) -> None:
-        """Apply one record, schedule its retry, or send its dead letter."""
-        try:
-            envelope = open_record(message, self._projection.types)
-        except UnknownType as unknown:
-            self.skipped_unknown += 1
-            log.debug("skipped: %s", unknown)
-            self._projection.store.skip(step)
+    @contextmanager
+    def _traced(self, batch: Batch) -> Iterator[None]:
+        """Trace and count the batch's events. Only a single event can be the parent of the spans that its handler starts."""
+        if len(batch) == 1 and batch.envelopes:
+            (envelope,) = batch.envelopes
+            with correlated(envelope.correlationid), processing(self._group, envelope):
+                yield
             return
-        except BadEvent as bad:
-            self._failed.dead_letter(message, step, str(bad))
-            return
-        with correlated(envelope.correlationid):
-            crash_points.reach("consumer.before-effect")
-            try:
-                with processing(self._group, envelope):  # Tracing and metrics.
-                    self._projection.apply(step, envelope)
-            except (PositionMoved, DependencyDown):
-                raise
-            except Exception as error:  # noqa: BLE001 - it is logged with the time of its retry
-                self._failed.retry_or_dead_letter(message, step, envelope, error)
-            else:
-                self._failed.note_success()
+        start_ns = time.time_ns()
+        yield
+        if batch.envelopes:
+            processed_batch(self._group, batch.envelopes, start_ns)

@@ -1,27 +1,24 @@
-"""Applies the records of a poll in one transaction, because each commit and each round trip is expensive.
+"""Cuts the messages of a poll into batches. A batch is what one transaction applies, and a single record is a batch of one.
 
-A batch is only a fast path for ordinary records, and the caller handles any other message by itself. If a batch fails, the caller
-handles its records one by one, so that only the one at fault becomes a dead letter. The order within a partition always holds.
-A position is the next offset to read, stored with the data. A `Step` is a compare-and-set of one partition's position.
+Batches save time, because each commit and each round trip is expensive. Nothing here writes; `applying` does that. A position is
+a partition's next offset to read, stored with the data.
 """
 
-import logging
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
 from confluent_kafka import Message
 
-from servicekit.consuming.positions import BatchRefused, DependencyDown, NewerShape, Partition, PositionMoved, Step
-from servicekit.consuming.records import open_record, partition_of
-from servicekit.consuming.retries import RetryLater
-from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
-from servicekit.runtime import crash_points
+from servicekit.consuming.positions import Partition, Step
+from servicekit.consuming.records import Record, partition_of
+from servicekit.envelope import Envelope, UnknownType
 from servicekit.runtime.kafka_reader import is_end
 
-log = logging.getLogger(__name__)
 # The most bytes of values in a batch, unless it has only one record. The size of a poll limits the number of records.
 _BYTES_MAX = 1024 * 1024
+# Takes a partition, a position in it and a record's offset, and returns whether that record is the next one to apply.
+IsNext = Callable[[Partition, int, int], bool]
 
 
 @runtime_checkable
@@ -41,25 +38,48 @@ class Batch:
     positions: dict[Partition, int] = field(default_factory=dict)
     envelopes: list[Envelope] = field(default_factory=list)
     skipped: list[Message] = field(default_factory=list)
-    failed_count: int = 0  # If the transaction has failed, the batch is empty, and this many records were in it.
+    failed_count: int = 0  # Only released programs use this (`servicekit._retired.apply_batch`).
 
     def __len__(self) -> int:
         return len(self.envelopes) + len(self.skipped)
 
 
-def _apply_in_batches(messages: Sequence[Message], apply_leading: Callable[[Sequence[Message]], Batch]) -> Iterator[Message]:
-    """Apply a poll with `apply_leading`, and yield each message that the caller has to handle before the next batch."""
-    pending = _with_ends_last(messages)
-    while pending:
-        batch = apply_leading(pending)
-        count = len(batch)
-        if not batch:
-            count = max(batch.failed_count, 1)
-            yield from pending[:count]
-        pending = pending[count:]
+def leading_batch(
+    messages: Sequence[Message],
+    positions: Mapping[Partition, int],
+    decode: Callable[[Record], Envelope],
+    is_next: IsNext = lambda partition, position, offset: offset >= position,
+) -> Batch:
+    """Decode the first record, whose offset the caller has checked, and as many of the following ones as may join it.
+
+    The batch ends before a message that is no record, is not the next one of a partition in `positions`, does not fit, or cannot
+    be decoded. That message then leads the next batch. If the first record cannot be decoded, the error of `decode` propagates.
+    """
+    batch = Batch()
+    size = 0
+    for message in messages:
+        if message.error() is not None:
+            break
+        record = Record.of(message)
+        partition = (record.topic, record.partition)
+        position = batch.positions.get(partition, positions.get(partition))
+        size += len(record.value or b"")
+        is_first = not batch.positions
+        if not is_first and (position is None or not is_next(partition, position, record.offset) or size > _BYTES_MAX):
+            break
+        try:
+            batch.envelopes.append(decode(record))
+        except UnknownType:
+            batch.skipped.append(message)
+        except Exception:
+            if is_first:
+                raise
+            break
+        batch.positions[partition] = record.offset + 1
+    return batch
 
 
-def _with_ends_last(messages: Sequence[Message]) -> list[Message]:
+def with_ends_last(messages: Sequence[Message]) -> list[Message]:
     """Move the end-of-partition notices behind the records, and drop those that the partition's next record has outdated.
 
     A consumer that keeps up gets a notice after the records of each partition, and each would end a batch.
@@ -69,57 +89,10 @@ def _with_ends_last(messages: Sequence[Message]) -> list[Message]:
     for message in messages:
         partition = partition_of(message)
         earlier_end = ends.pop(partition, None)
-        if earlier_end is not None and earlier_end.offset() != message.offset():
-            ordered.append(earlier_end)  # The offsets jump here, so the caller has to see both messages in their order.
+        if earlier_end is not None and (earlier_end.offset() or 0) > (message.offset() or 0):
+            ordered.append(earlier_end)  # The offsets jump back here, so the caller has to see both messages in their order.
         if is_end(message):
             ends[partition] = message
         else:
             ordered.append(message)
     return [*ordered, *ends.values()]
-
-
-def apply_batch(projection: object, messages: Sequence[Message], positions: Mapping[Partition, int]) -> Batch:
-    """Apply the leading records together, and return them. The batch is empty if batches are unsupported, or if it failed.
-
-    Passes on PositionMoved (the stored position is not the expected one), DependencyDown (the store is down) and NewerShape.
-    """
-    if len(messages) < 2 or messages[0].error() is not None or not isinstance(projection, TakesBatches):
-        return Batch()
-    batch = _leading_valid_records(messages, positions, projection.types)
-    if not batch:
-        return batch
-    if batch.envelopes:
-        crash_points.reach("consumer.before-effect")
-    try:
-        projection.apply_all([Step(*key, positions[key], end) for key, end in batch.positions.items()], batch.envelopes)
-    except (PositionMoved, DependencyDown, NewerShape):
-        raise
-    # These are no errors. A handler that has postponed its event does so again when the event is handled by itself.
-    except (RetryLater, BatchRefused):
-        return Batch(failed_count=len(batch))
-    except Exception:
-        log.exception("a batch of %d records has failed; they are taken one by one", len(batch))
-        return Batch(failed_count=len(batch))
-    return batch
-
-
-def _leading_valid_records(messages: Sequence[Message], positions: Mapping[Partition, int], types: Container[str]) -> Batch:
-    """Collect records up to the first message that is an error, has an unexpected offset, does not fit, or cannot be decoded."""
-    batch = Batch()
-    size = 0
-    for message in messages:
-        partition = partition_of(message)
-        expected = batch.positions.get(partition, positions.get(partition))
-        if message.error() is not None or expected is None or message.offset() != expected:
-            break
-        size += len(message.value() or b"")
-        if size > _BYTES_MAX and batch:
-            break
-        try:
-            batch.envelopes.append(open_record(message, types))
-        except UnknownType:
-            batch.skipped.append(message)
-        except (BadEvent, NewerVersion):
-            break
-        batch.positions[partition] = expected + 1
-    return batch

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from confluent_kafka import Consumer, TopicPartition
+from tinykraft_wire.client.closing import close_consumer
 from tinykraft_wire.client.failover import with_failover
 
 
@@ -36,3 +37,6 @@ class CommittedOffsets:
             ]
             committed = self._consumer.committed(partitions, timeout_seconds) if partitions else []
         return {(found.topic, found.partition): found.offset for found in committed if found.offset >= 0}
+
+    def close(self) -> None:
+        close_consumer(self._consumer)

@@ -61,6 +61,7 @@ class DeadLetters:
             ("dlt.topic", str(message.topic()).encode()),
             ("dlt.partition", str(message.partition()).encode()),
             ("dlt.offset", str(message.offset()).encode()),
+            ("dlt.timestamp", str(message.timestamp()[1]).encode()),
             ("dlt.group", self._group.encode()),
             ("dlt.time", format_time(datetime.now(UTC)).encode()),
         ]

@@ -1,7 +1,7 @@
 """Decides what becomes of a record that a consumer cannot apply: a retry, or a dead letter.
 
 - An unreadable record becomes a dead letter at once.
-- A record whose effect fails pauses its partition, and becomes a dead letter when its `RetryPolicy` allows no more tries.
+- A record whose effect or decoder fails pauses its partition, and becomes a dead letter when its `RetryPolicy` has no try left.
 - Rather than send more than DEAD_IN_A_ROW_MAX dead letters in a row, the consumer stops: it is probably at fault itself.
 """
 
@@ -63,24 +63,30 @@ class FailedRecords:
     def note_success(self) -> None:
         self._dead_in_a_row = 0
 
-    def retry_or_dead_letter(self, message: Message, step: Step, envelope: Envelope, error: Exception) -> None:
-        """Schedule the next try of an event whose handler has raised `error`, or send its dead letter if it has no try left."""
+    def retry_or_dead_letter(self, message: Message, step: Step, envelope: Envelope | None, error: Exception) -> None:
+        """Schedule the next try of a record, or send its dead letter if it has no try left.
+
+        `error` comes from the handler of `envelope`, or without one from the topic's decoder.
+        """
         partition = (step.topic, step.partition)
-        delay = self._retries.schedule(partition, message, envelope.id, error)
+        delay = self._retries.schedule(partition, message, envelope.id if envelope else "", error)
         outlook = "it has no try left" if delay is None else f"the next try is in {delay:g} s"
-        if isinstance(error, RetryLater):
+        if envelope is None:
+            log.error("%s-%d at offset %d was not decoded; %s", *partition, message.offset(), outlook, exc_info=error)
+        elif isinstance(error, RetryLater):
             log.warning("event %s of type %s is postponed by %r; %s", envelope.id, envelope.type, error, outlook)
         else:
             log.error("event %s of type %s has no effect; %s", envelope.id, envelope.type, outlook, exc_info=error)
         if delay is None:
-            self.dead_letter(message, step, f"the effect failed {self._retries.count(partition)} times: {error!r}")
+            culprit = "effect" if envelope else "decoder"
+            self.dead_letter(message, step, f"the {culprit} failed {self._retries.count(partition)} times: {error!r}")
 
     def dead_letter(self, message: Message, step: Step, reason: str) -> None:
         """Send the dead letter, and then advance the position. A crash in between repeats the dead letter, but never loses it."""
         if self._dead_in_a_row >= DEAD_IN_A_ROW_MAX:
             raise TooManyDeadLetters(
                 f"{DEAD_IN_A_ROW_MAX} records in a row became dead letters, and the next would too, at "
-                f"{step.topic}-{step.partition} offset {step.expected}: {reason}. "
+                f"{step.topic}-{step.partition} offset {message.offset()}: {reason}. "
                 "Consuming stopped until this process is restarted"
             )
         self._dead_letters.send(message, reason)

@@ -9,6 +9,7 @@ from contextlib import suppress
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message
 
 from servicekit.consuming.group_protocol import CREATE_SECONDS
+from servicekit.consuming.subscriptions import is_pattern
 from servicekit.consuming.topics import TIMEOUT_SECONDS, Topics
 
 log = logging.getLogger(__name__)
@@ -35,7 +36,7 @@ class MissingTopics:
 
     def find(self, consumer: Consumer, stop: threading.Event) -> None:
         """Find the missing topics before a new consumer subscribes. The broker creates them if it and the client allow that."""
-        missing = self._missing_among([name for name in self._wanted if not _is_pattern(name)]) or []
+        missing = self._missing_among([name for name in self._wanted if not is_pattern(name)]) or []
         for name in missing:
             # Trigger auto-creation: this request carries the consumer's allow.auto.create.topics, but subscribing may not.
             with suppress(KafkaException):
@@ -77,12 +78,8 @@ def without_unmatched_patterns(messages: Sequence[Message]) -> list[Message]:
     other_messages = []
     for message in messages:
         error = message.error()
-        if error is not None and error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART and _is_pattern(message.topic() or ""):
+        if error is not None and error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART and is_pattern(message.topic() or ""):
             log.warning("no topic matches %s yet", message.topic())
         else:
             other_messages.append(message)
     return other_messages
-
-
-def _is_pattern(name: str) -> bool:
-    return name.startswith("^")

@@ -16,13 +16,14 @@ from confluent_kafka import KafkaException, Message, TopicPartition
 from tinykraft_wire.client.closing import close_consumer, closing_consumer
 
 from servicekit.consuming import marks
-from servicekit.consuming.batches import Batch, _apply_in_batches, apply_batch
+from servicekit.consuming.applying import STORE_ERRORS, log_failed_batch, write_batch
+from servicekit.consuming.batches import TakesBatches, leading_batch, with_ends_last
 from servicekit.consuming.failures import DEAD_IN_A_ROW_MAX
 from servicekit.consuming.log_ends import is_end, log_ranges, reader
-from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Positions, Projection, Step
-from servicekit.consuming.records import open_record
+from servicekit.consuming.positions import DependencyDown, Partition, Positions, Projection, Step
+from servicekit.consuming.records import decoder_of, partition_of
 from servicekit.consuming.runner import POLL_SECONDS, read
-from servicekit.envelope import BadEvent, UnknownType
+from servicekit.envelope import BadEvent, Envelope, NewerVersion
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 30.0
@@ -85,6 +86,8 @@ class Filling:
     ) -> None:
         """`keep_lock` is called after each poll, so that the caller can extend its lock."""
         self._projection, self._progress, self._keep_lock = projection, progress, keep_lock
+        self._decode = decoder_of(projection)
+        self._takes_batches = isinstance(projection, TakesBatches)
         self._stop = stop or threading.Event()
         self.coverages: dict[Partition, marks.Coverage] = {}
         self._result = Rebuilt()
@@ -117,19 +120,7 @@ class Filling:
                 elif time.monotonic() - received_at > TIMEOUT_SECONDS:
                     raise RebuildFailed(f"nothing came for {TIMEOUT_SECONDS} s; still missing: {sorted(unfinished)}")
                 self._keep_lock()
-                for message in _apply_in_batches(messages, lambda pending: self._apply_leading(pending, positions)):
-                    error, topic, number, offset = message.error(), message.topic(), message.partition(), message.offset()
-                    if error is not None and not is_end(message):
-                        raise KafkaException(error)
-                    assert topic is not None and number is not None and offset is not None
-                    partition = (topic, number)
-                    # An end-of-partition message has the next position as its offset, which may lie beyond transaction markers.
-                    step = Step(topic, number, positions[partition], offset if is_end(message) else offset + 1)
-                    if not is_end(message):
-                        self._apply_record(message, step)
-                    elif step.next != step.expected:
-                        self._projection.store.skip(step)
-                    positions[partition] = step.next
+                self._apply(messages, positions)
                 unfinished = {partition for partition in unfinished if positions[partition] < ranges[partition].stop}
                 self._progress(self._result.records, sum(map(len, ranges.values())))
             self._projection.store.mark_ends(ranges)
@@ -137,44 +128,68 @@ class Filling:
         finally:
             close_consumer(consumer)
 
-    def _apply_leading(self, messages: Sequence[Message], positions: dict[Partition, int]) -> Batch:
-        """Apply the leading records in one transaction if the projection can, and return them."""
-        batch = apply_batch(self._projection, messages, positions)
-        positions |= batch.positions
-        for message in batch.skipped:
-            self.coverages[str(message.topic()), int(message.partition() or 0)].take(message)
-        self._result.records += len(batch)
-        if batch.envelopes:
-            self._failed_in_a_row = 0
-        return batch
+    def _apply(self, messages: Sequence[Message], positions: dict[Partition, int]) -> None:
+        """Apply messages from the client, and advance `positions`. Each is a record, the end of a partition, or an error."""
+        pending = with_ends_last(messages)
+        while pending:
+            first, done = pending[0], 1
+            partition, offset = partition_of(first), int(first.offset() or 0)
+            if first.error() is None:
+                done = self._apply_batch(pending if self._takes_batches else [first], positions)
+            elif not is_end(first):
+                raise KafkaException(first.error())
+            elif offset != positions[partition]:  # The end of a partition may lie beyond transaction markers.
+                self._projection.store.skip(Step(*partition, positions[partition], offset))
+                positions[partition] = offset
+            del pending[:done]
 
-    def _apply_record(self, message: Message, step: Step) -> None:
-        """Apply one record, or leave it out if it is unreadable or its effect fails. A record of another type may be a mark."""
-        self._result.records += 1
+    def _apply_batch(self, messages: Sequence[Message], positions: dict[Partition, int]) -> int:
+        """Apply as many leading records as fit into one transaction, and return their number.
+
+        A record that is unreadable, or whose effect fails, is left out. A record of another type may be a mark.
+        """
         try:
-            envelope = open_record(message, self._projection.types)
-        except UnknownType:
-            self.coverages[step.topic, step.partition].take(message)
-            self._projection.store.skip(step)
-            return
+            batch = leading_batch(messages, positions, self._decode)
         except BadEvent as bad:
-            self._leave_out(step, str(bad))
-            return
-        try:
-            self._projection.apply(step, envelope)
-        except (PositionMoved, DependencyDown):
+            self._leave_out(messages[0], positions, str(bad))
+            return 1
+        except (DependencyDown, NewerVersion):
             raise
         except Exception as error:
-            log.exception("event %s of type %s has no effect", envelope.id, envelope.type)
-            self._failed_in_a_row += 1
-            if self._failed_in_a_row >= DEAD_IN_A_ROW_MAX:
-                raise RebuildFailed(
-                    f"{DEAD_IN_A_ROW_MAX} events in a row had no effect, the last because of {error!r}"
-                ) from error
-            self._leave_out(step, f"it has no effect: {error!r}")
+            raise RebuildFailed(f"the decoder of {messages[0].topic()} failed: {error!r}") from error
+        try:
+            write_batch(self._projection, batch, positions)
+        except STORE_ERRORS:
+            raise
+        except Exception as error:
+            if len(batch) > 1:
+                log_failed_batch(batch, error)
+                for message in messages[: len(batch)]:
+                    self._apply_batch([message], positions)
+            elif batch.envelopes:
+                self._count_failure(batch.envelopes[0], error)
+                self._leave_out(messages[0], positions, f"it has no effect: {error!r}")
+            else:
+                raise
         else:
-            self._failed_in_a_row = 0
+            positions |= batch.positions
+            self._result.records += len(batch)
+            for message in batch.skipped:
+                self.coverages[partition_of(message)].take(message)
+            if batch.envelopes:
+                self._failed_in_a_row = 0
+        return len(batch)
 
-    def _leave_out(self, step: Step, reason: str) -> None:
-        self._result.left_out.append(f"{step.topic}-{step.partition} offset {step.next - 1}: {reason}")
-        self._projection.store.skip(step)
+    def _count_failure(self, envelope: Envelope, error: Exception) -> None:
+        """Raise RebuildFailed if so many events in a row have failed that the handler is probably at fault."""
+        log.error("event %s of type %s has no effect", envelope.id, envelope.type, exc_info=error)
+        self._failed_in_a_row += 1
+        if self._failed_in_a_row >= DEAD_IN_A_ROW_MAX:
+            raise RebuildFailed(f"{DEAD_IN_A_ROW_MAX} events in a row had no effect, the last because of {error!r}") from error
+
+    def _leave_out(self, message: Message, positions: dict[Partition, int], reason: str) -> None:
+        partition, offset = partition_of(message), int(message.offset() or 0)
+        self._result.records += 1
+        self._result.left_out.append(f"{partition[0]}-{partition[1]} offset {offset}: {reason}")
+        self._projection.store.skip(Step(*partition, positions[partition], offset + 1))
+        positions[partition] = offset + 1

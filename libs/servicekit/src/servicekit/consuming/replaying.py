@@ -11,7 +11,7 @@ from tinykraft_wire.client.closing import close_consumer
 
 from servicekit.consuming.log_ends import TIMEOUT_SECONDS, reader
 from servicekit.consuming.positions import DependencyDown, Projection, Step
-from servicekit.consuming.records import open_record
+from servicekit.consuming.records import Record, decoder_of
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 
@@ -38,12 +38,17 @@ def replay(bootstrap_servers: str, projection: Projection, topic: str, partition
     return envelope
 
 
-def open_again(message: Message, projection: Projection) -> Envelope:
+def open_again(message: Message | Record, projection: Projection) -> Envelope:
     """Return the event in a record. Raises StillFails if the projection cannot read it."""
     try:
-        return open_record(message, projection.types)
+        return decoder_of(projection)(message if isinstance(message, Record) else Record.of(message))
     except (BadEvent, UnknownType, NewerVersion) as error:
         raise StillFails(str(error)) from error
+    except DependencyDown:
+        raise
+    except Exception as error:
+        log.exception("the record was not decoded again")
+        raise StillFails(f"the decoder failed: {error!r}") from error
 
 
 def apply_again(projection: Projection, step: Step, envelope: Envelope) -> None:

@@ -12,6 +12,7 @@ import logging
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
 from django.conf import settings
@@ -27,6 +28,7 @@ from servicekit.consuming.positions import DependencyDown, NewerShape, Partition
 from servicekit.consuming.progress import ReadingProgress, known_ends
 from servicekit.consuming.redundant import RedundantRecords
 from servicekit.consuming.retries import Retries, RetryPolicy
+from servicekit.consuming.subscriptions import is_unwanted_dead_letter_topic
 from servicekit.envelope import NewerVersion
 from servicekit.runtime.linger import Linger
 
@@ -76,7 +78,10 @@ class GroupConsumer:
         self._commits = OffsetCommits(positions)
         self._progress = ReadingProgress(projection, positions, self._commits)
         self._failed = FailedRecords(projection, positions, self._commits, Retries(retries), dead_letters)
-        self._assignment = Assignment(projection, positions, self._commits, self._progress, self._failed, continuity=continuity)
+        is_ignored = partial(is_unwanted_dead_letter_topic, group=group, subscription=self._topics)
+        self._assignment = Assignment(
+            projection, positions, self._commits, self._progress, self._failed, continuity=continuity, is_ignored=is_ignored
+        )
         self._records = RecordProcessor(group, projection, self._assignment, self._progress, self._failed, redundant=redundant)
         self._membership = Membership(
             bootstrap_servers, group, topics, self._assignment, dict(overrides or {}), needs_all_topics=needs_all_topics

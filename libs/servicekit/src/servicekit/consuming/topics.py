@@ -3,10 +3,11 @@
 from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import Future
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
-from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCollection, TopicPartition
-from confluent_kafka.admin import AdminClient, OffsetSpec
+from confluent_kafka import OFFSET_END, IsolationLevel, KafkaError, KafkaException, TopicCollection, TopicPartition
+from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec, ResourceType
 
 from servicekit.consuming.admin_client import RenewedAdminClient
 from servicekit.runtime import kafka_config
@@ -31,8 +32,13 @@ def list_offsets(
     spec: OffsetSpec,
     isolation_level: IsolationLevel = IsolationLevel.READ_UNCOMMITTED,
     timeout_seconds: float = TIMEOUT_SECONDS,
+    *,
+    is_by_time: bool = False,
 ) -> dict[tuple[str, int], int]:
-    """Return the earliest or the latest offset of each partition. Raises KafkaException if one of them is not known."""
+    """Return the offset that `spec` asks for in each partition. Raises KafkaException if one of them is not known.
+
+    A search by time (`is_by_time`) gives OFFSET_END (-1) if the partition has no record from that time on.
+    """
     # For ListOffsets, librdkafka takes leaders and their epochs from its cache, and does not refresh that when the request is
     # refused. After an election, every request would fail until the cache has expired. DescribeTopics refreshes it.
     names = TopicCollection(sorted({topic for topic, _ in partitions}))
@@ -43,7 +49,7 @@ def list_offsets(
     offsets = {(request.topic, request.partition): int(future.result().offset) for request, future in futures.items()}
     for (topic, number), offset in offsets.items():
         # librdkafka reports a leader that it cannot reach with the offset -1001, and without an error.
-        if offset < 0:
+        if offset < 0 and not (is_by_time and offset == OFFSET_END):
             raise KafkaException(KafkaError(KafkaError.LEADER_NOT_AVAILABLE, f"the leader of {topic}-{number} does not respond"))
     return offsets
 
@@ -87,6 +93,11 @@ class Topics:
                 topics[name] = Topic(str(topic.topic_id) if has_id else self._cluster_id(), len(topic.partitions))
         return topics
 
+    def names(self) -> list[str]:
+        """Return the names of all topics that this client may describe. Raises KafkaException if the request fails."""
+        with self._admin.use() as admin:
+            return sorted(admin.list_topics(timeout=TIMEOUT_SECONDS).topics)
+
     def offsets(self, topic: str, number: int) -> range:
         """Return a partition's range of offsets. Raises KafkaException if the request fails."""
         return range(self.start(topic, number), self._offset(topic, number, OffsetSpec.latest()))
@@ -98,6 +109,13 @@ class Topics:
             ends = list_offsets(admin, partitions, OffsetSpec.latest(), IsolationLevel.READ_COMMITTED)
         return {partition: range(starts[partition], ends[partition]) for partition in partitions}
 
+    def offsets_at(self, partitions: Collection[tuple[str, int]], time: datetime) -> dict[tuple[str, int], int]:
+        """Return each partition's first offset at or after this time, if it has one. Raises KafkaException if a request fails."""
+        spec = OffsetSpec.for_timestamp(max(0, int(time.timestamp() * 1000)))  # Negative timestamps have special meanings.
+        with self._admin.use() as admin:
+            offsets = list_offsets(admin, partitions, spec, is_by_time=True)
+        return {partition: offset for partition, offset in offsets.items() if offset != OFFSET_END}
+
     def start(self, topic: str, number: int) -> int:
         """Return a partition's log start offset. Raises KafkaException if the request fails."""
         return self._offset(topic, number, OffsetSpec.earliest())
@@ -105,6 +123,18 @@ class Topics:
     def _offset(self, topic: str, number: int, spec: OffsetSpec) -> int:
         with self._admin.use() as admin:
             return list_offsets(admin, [(topic, number)], spec)[topic, number]
+
+    def is_compacted(self, topic: str) -> bool:
+        """Return False also if this client lacks the ACL DescribeConfigs. Raises KafkaException if the request fails."""
+        resource = ConfigResource(ResourceType.TOPIC, topic)
+        try:
+            with self._admin.use() as admin:
+                entries = admin.describe_configs([resource], request_timeout=TIMEOUT_SECONDS)[resource].result()
+        except KafkaException as error:
+            if error.args[0].code() != KafkaError.TOPIC_AUTHORIZATION_FAILED:
+                raise
+            return False
+        return "compact" in entries["cleanup.policy"].value
 
     def _cluster_id(self) -> str:
         """Return a substitute for the topic id, which brokers before Kafka 2.8 lack. It still reveals a change of cluster."""

@@ -5,7 +5,6 @@ transaction. So those writes happen once, wherever a process dies, and also if t
 (`positions.KEEP`). A `Step` is a compare-and-set of one partition's position.
 """
 
-import re
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
@@ -18,18 +17,21 @@ from django.dispatch import Signal
 from django.utils.module_loading import autodiscover_modules
 
 from servicekit.consuming.positions import Step
+from servicekit.consuming.records import TOMBSTONE, Record
 from servicekit.consuming.retries import RetryLater as RetryLater  # noqa: PLC0414 - handlers import it from here
 from servicekit.consuming.retries import RetryPolicy
 from servicekit.consuming.runner import GroupConsumer
+from servicekit.consuming.subscriptions import matches
 from servicekit.correlation import correlated
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import Envelope, EventType, topic_of
-from servicekit.inbox import deduplication
+from servicekit.inbox import decoders, deduplication
 from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, check_handler
 from servicekit.inbox.commit_callbacks import CommitCallbacks
 from servicekit.inbox.models import database
 from servicekit.inbox.outages import close_broken_connections, guarded
 from servicekit.inbox.positions import TablePositions
+from servicekit.inbox.starting import StartingPositions, configured_start
 from servicekit.runtime import project
 
 Handler = Callable[[Envelope], Any]
@@ -73,7 +75,8 @@ def handles(event_type: str, *, topic: str | None = None) -> Callable[[Any], Any
     If it raises an exception, its writes are rolled back and the event is retried after each of INBOX_RETRY_DELAYS. Then the
     event becomes a dead letter. Raise `RetryLater` to postpone an event without using up those retries.
 
-    `topic` is required unless the type is described in `servicekit.envelope.KINDS`; a leading `^` makes it a regular expression.
+    `topic` is required unless the type is described in `servicekit.envelope.KINDS`; a leading `^` makes it a regular expression,
+    which leaves out dead letter topics. The type `TOMBSTONE` asks for the topic's tombstones, which are otherwise skipped.
     Raises ValueError if it is missing, and TypeError if an argument is not a string or the function is a generator.
     """
     if not all(isinstance(name, str) for name in (event_type, topic or "")):
@@ -89,11 +92,6 @@ def handles(event_type: str, *, topic: str | None = None) -> Callable[[Any], Any
     return register
 
 
-def _matches(pattern: str | None, topic: str) -> bool:
-    """Return whether a handler's topic `pattern` covers `topic`. As in librdkafka, a leading ^ makes a regular expression."""
-    return pattern is None or pattern == topic or (pattern.startswith("^") and re.search(pattern, topic) is not None)
-
-
 class Inbox:
     """Calls handlers for events, in transactions of the inbox's database. It implements `servicekit.consuming.Projection`."""
 
@@ -104,7 +102,7 @@ class Inbox:
         self.topics = sorted(topics)
 
     def reads(self, topic: str) -> bool:
-        return any(_matches(pattern, topic) for pattern in self.topics)
+        return any(matches(pattern, topic) for pattern in self.topics)
 
     def subscriptions(self, event_type: str, topic: str | None = None) -> list[Subscription]:
         """Return the subscriptions that get this type on this topic, or on any topic if `topic` is None.
@@ -119,8 +117,18 @@ class Inbox:
         return [
             subscription
             for subscription in type_subscriptions
-            if topic is None or _matches(subscription.topic, topic) or not self.reads(topic)
+            if topic is None or subscription.topic is None or matches(subscription.topic, topic) or not self.reads(topic)
         ]
+
+    def subscriptions_of(self, envelope: Envelope, topic: str | None = None) -> list[Subscription]:
+        """Return the `subscriptions` for an event's type. A tombstone with a type of its own also goes to those of TOMBSTONE."""
+        found = self.subscriptions(envelope.type, topic)
+        if envelope.is_tombstone and envelope.type != TOMBSTONE and TOMBSTONE in self._handlers:
+            found += self.subscriptions(TOMBSTONE, topic)
+        return found
+
+    def decode_record(self, record: Record) -> Envelope:
+        return decoders.decode(record, self.types)
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         """Handle one event and advance the position in one transaction. A replayed event leaves the position as it is."""
@@ -150,13 +158,13 @@ class Inbox:
     def _claim(self, envelopes: Sequence[Envelope]) -> tuple[list[tuple[Envelope, list[Handler]]], list[str]]:
         """Record the events as handled. Return each event with the handlers that are to get it, and the keys of the new rows."""
         # An event without a handler for this topic is not recorded, since it may still arrive on a topic that has one.
-        events = [envelope for envelope in envelopes if self.subscriptions(envelope.type, envelope.topic)]
+        events = [envelope for envelope in envelopes if self.subscriptions_of(envelope, envelope.topic)]
         new_keys = deduplication.note_all(events) if len(events) > 1 else list(map(deduplication.note, events))
         keys = [key for key in new_keys if key is not None]
         calls: list[tuple[Envelope, list[Handler]]] = []
         for envelope, key in zip(events, new_keys, strict=True):
-            type_subs = self.subscriptions(envelope.type)
-            topic_subs = self.subscriptions(envelope.type, envelope.topic)
+            type_subs = self.subscriptions_of(envelope)
+            topic_subs = self.subscriptions_of(envelope, envelope.topic)
             due_subs = topic_subs if key is not None else []  # A key of None means that the event is a duplicate.
             if len(topic_subs) < len(type_subs):
                 # This type also has handlers on other topics, and each must get the event once. So it is recorded per topic too.
@@ -217,4 +225,5 @@ def make_consumer() -> GroupConsumer | None:
     retries = RetryPolicy(project.inbox_retry_delays(), project.inbox_retry_later_seconds())
     needs_all = bool(getattr(settings, "INBOX_NEEDS_ALL_TOPICS", False))
     servers, group = project.bootstrap_servers(), project.inbox_group()
+    inbox.store = StartingPositions(servers, group, inbox.topics, configured_start())
     return GroupConsumer(servers, group, inbox.topics, inbox, overrides, retries=retries, needs_all_topics=needs_all)

@@ -6,9 +6,10 @@ the event again.
 """
 
 import hashlib
+import re
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from confluent_kafka import KafkaException, Message, TopicPartition
 from tinykraft_wire.client.closing import closing_consumer
@@ -17,7 +18,7 @@ from servicekit.consuming import replaying
 from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.consuming.log_ends import POLL_SECONDS, is_end, reader
 from servicekit.consuming.positions import DependencyDown, Partition, Step
-from servicekit.consuming.records import headers_of
+from servicekit.consuming.records import Record, headers_of
 from servicekit.consuming.topics import Topics
 from servicekit.inbox.handling import Inbox
 from servicekit.inbox.models import ClosedLetter, ConsumedPosition, database
@@ -41,6 +42,14 @@ class Letter:
     @property
     def id(self) -> str:
         return f"{self.topic}:{self.partition}:{self.offset}"
+
+    @property
+    def original(self) -> Record:
+        """The copied record with its own place and timestamp, from which a decoder may derive the event's id."""
+        copy = Record.of(self.message)
+        timestamp = copy.header("dlt.timestamp") or ""  # Letters of earlier releases have none.
+        timestamp_ms = int(timestamp) if re.fullmatch("-?[0-9]{1,19}", timestamp) else copy.timestamp_ms
+        return replace(copy, topic=self.topic, partition=self.partition, offset=self.offset, timestamp_ms=timestamp_ms)
 
     @property
     def digest(self) -> str:
@@ -112,11 +121,11 @@ class Letters:
 
         Raises StillFails if it is unreadable, has no handler or fails again, and NoRecord if neither letter nor log has it.
         """
-        message = letter.message
+        record = letter.original
         if not letter.has_value:
-            message = replaying.read_record(self._bootstrap_servers, letter.topic, letter.partition, letter.offset)
-        envelope = replaying.open_again(message, self._inbox)
-        if not self._inbox.subscriptions(envelope.type, letter.topic):
+            record = Record.of(replaying.read_record(self._bootstrap_servers, letter.topic, letter.partition, letter.offset))
+        envelope = replaying.open_again(record, self._inbox)
+        if not self._inbox.subscriptions_of(envelope, letter.topic):
             raise replaying.StillFails(f"no handler takes {envelope.type} from {letter.topic} any more")
         step = Step(letter.topic, letter.partition, letter.offset, letter.offset + 1, is_repeated=True)
         replaying.apply_again(self._inbox, step, envelope)

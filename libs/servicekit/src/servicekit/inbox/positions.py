@@ -72,6 +72,17 @@ class TablePositions:
         with guarded():
             self.take(step)
 
+    def move(self, positions: Mapping[Partition, int], topic_ids: Mapping[str, str]) -> None:
+        """Store these positions, whatever they are now. A running consumer's next `take` then fails, and it seeks to them."""
+        rows = [
+            ConsumedPosition(topic=topic, partition=number, next=position, topic_id=topic_ids[topic])
+            for (topic, number), position in sorted(positions.items())  # The consumer locks them in this order too.
+        ]
+        with guarded():
+            ConsumedPosition.objects.using(database()).bulk_create(
+                rows, update_conflicts=True, unique_fields=["topic", "partition"], update_fields=["next", "topic_id"]
+            )
+
     def note_progress(self, progress: Mapping[Partition, Progress]) -> None:
         progressed.send(type(self), progress=progress)
 

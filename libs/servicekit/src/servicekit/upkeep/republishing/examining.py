@@ -16,13 +16,13 @@ from tinykraft_wire.client.closing import close_consumer
 from servicekit.consuming.log_ends import TIMEOUT_SECONDS, TopicMissing, reader
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.records import headers_of
+from servicekit.consuming.topics import Topics
 from servicekit.envelope import BadEvent, parse_object
 from servicekit.outbox import position_table
 from servicekit.outbox.faults import Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.outbox.records import ATTRIBUTE_PREFIX
 from servicekit.runtime.project import bootstrap_servers, service_name
-from servicekit.upkeep.republishing.compaction import CompactionAwareTopics
 from servicekit.upkeep.republishing.reading import Records, records
 from servicekit.upkeep.republishing.tables import Publisher
 
@@ -44,7 +44,7 @@ class Examiner:
 
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher  # this service's topics and its `source` name in events
-        self._topics = CompactionAwareTopics(bootstrap_servers(), f"{service_name()}-log-watch")
+        self._topics = Topics(bootstrap_servers(), f"{service_name()}-log-watch")
         self._reader: Consumer | None = None
         # Each partition's end offset and `sent` when `_check_last_event` last passed. While both are the same, it is skipped.
         self._confirmed: dict[Partition, tuple[int, int]] = {}

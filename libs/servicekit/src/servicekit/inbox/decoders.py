@@ -1,0 +1,101 @@
+"""Lets the inbox read topics whose records are no CloudEvents. A decoder is one function from a record to an event."""
+
+from collections.abc import Callable, Container
+from dataclasses import dataclass, replace
+from typing import Any, TypeVar
+
+from servicekit.consuming.records import Record, read_cloud_event
+from servicekit.consuming.subscriptions import matches
+from servicekit.envelope import BadEvent, Envelope, UnknownType, parse_object
+
+Decoder = Callable[[Record], Envelope | None]
+D = TypeVar("D", bound=Decoder)
+_ADVICE = "; if the topic has no CloudEvents, give it a decoder with @decodes"
+
+
+@dataclass(frozen=True)
+class _Registration:
+    decoder: Decoder
+    takes_tombstones: bool
+
+
+_decoders: dict[str, _Registration] = {}  # By the name of a topic, or by a regular expression.
+
+
+def decodes(topic: str, *, tombstones: bool = False) -> Callable[[D], D]:
+    """Register the decorated function as the decoder of a topic whose records are no CloudEvents.
+
+    Put it beside the handlers, in the module `consumers`. The function gets a `Record`, and returns `record.event(...)`,
+    `plain_json(record, ...)`, or None to skip the record. It runs outside the event's transaction, and may run more than once for
+    a record. If it raises `BadEvent`, the record becomes a dead letter at once. Any other exception is retried like a handler's.
+
+    A leading `^` makes `topic` a regular expression. The function gets tombstones only with `tombstones`, for example to decode
+    their keys. Raises TypeError if `topic` is not a string, and ValueError if it has another decoder already.
+    """
+    if not isinstance(topic, str):
+        raise TypeError(f'write @decodes("TOPIC"), once for each topic; found {topic!r}')
+
+    def register(decoder: D) -> D:
+        if topic in _decoders and _decoders[topic].decoder is not decoder:
+            raise ValueError(f"the topic {topic} has a decoder already: {_decoders[topic].decoder!r}")
+        _decoders[topic] = _Registration(decoder, tombstones)
+        return decoder
+
+    return register
+
+
+def plain_json(record: Record, *, type: str | None = None, type_field: str = "type", id_field: str | None = None) -> Envelope:
+    """Decode a record whose value is a JSON object. The whole object becomes the event's `data`.
+
+    The event's type is `type`, or else the object's field `type_field`, or else CloudEvents' header `ce_type`. `id_field` names
+    the field that identifies the event, and not the thing that it is about, because a record that repeats an id is dropped as a
+    duplicate. Raises BadEvent if the value is no JSON object, or lacks one of these fields.
+    """
+    data = parse_object(record.value)
+    event_type = type or data.get(type_field) or record.header("ce_type")
+    if not isinstance(event_type, str):
+        raise BadEvent(type_field, f"a text is needed, found {event_type!r}", "; pass `type` or `type_field` to plain_json")
+    return record.event(event_type, data, id=_event_id(record, data, id_field))
+
+
+def _event_id(record: Record, data: dict[str, Any], id_field: str | None) -> str | int | None:
+    event_id = None if id_field is None else data.get(id_field)
+    if id_field is None or (event_id is None and record.header("ce_id")):
+        return None
+    if isinstance(event_id, bool) or not isinstance(event_id, str | int):
+        raise BadEvent(id_field, f"a text or a whole number is needed as the event's id, found {event_id!r}")
+    return event_id
+
+
+def decode(record: Record, types: Container[str]) -> Envelope:
+    """Return the event in a record, by its topic's decoder or else as a CloudEvent. Raises UnknownType to have it skipped."""
+    registration = _registration_for(record.topic)
+    if registration is None or _bypasses_decoder(record, registration):
+        try:
+            return read_cloud_event(record, types)
+        except BadEvent as error:
+            if registration is None and error.field in ("body", "specversion"):
+                raise BadEvent(error.field, str(error).removeprefix(f"{error.field}: "), _ADVICE) from error
+            raise
+    envelope = registration.decoder(record)
+    if envelope is None:
+        raise UnknownType("what the decoder has skipped")
+    if not isinstance(envelope, Envelope):
+        raise TypeError(f"the decoder of {record.topic} must return record.event(...) or None, found {type(envelope).__name__}")
+    if envelope.type not in types:
+        raise UnknownType(envelope.type)
+    if envelope.offset is None:  # The decoder has built the event by itself.
+        return replace(envelope, topic=record.topic, partition=record.partition, offset=record.offset)
+    return envelope
+
+
+def _bypasses_decoder(record: Record, registration: _Registration) -> bool:
+    """Return whether a record bypasses its topic's decoder: a tombstone, or a whole CloudEvent such as `publish` sends."""
+    if record.value is None:
+        return not registration.takes_tombstones
+    return (record.header("content-type") or "").startswith("application/cloudevents+json")
+
+
+def _registration_for(topic: str) -> _Registration | None:
+    """A decoder for the topic's own name comes first, and then the patterns in the order of their registration."""
+    return _decoders.get(topic) or next((found for pattern, found in _decoders.items() if matches(pattern, topic)), None)
