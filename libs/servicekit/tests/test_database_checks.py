@@ -92,7 +92,7 @@ def test_an_unsupported_database_stops_the_command(project: Project, command: st
     done = project.manage(command)
     assert done.returncode == 1
     for app in ("outbox", "inbox"):
-        assert f"servicekit.{app}: (servicekit.E004) Its tables are in the database 'default', which is mysql" in done.stderr
+        assert f"servicekit.{app}: (servicekit.E007) Its tables are in the database 'default', which is mysql" in done.stderr
     assert not (project.directory / "mysql.sqlite3").exists()
 
 
@@ -111,7 +111,7 @@ def test_an_unsupported_database_stops_the_command(project: Project, command: st
 def test_only_a_database_with_our_tables_must_be_supported(project: Project, settings: str, refused: list[str]) -> None:
     project.write(LEGACY + settings)
     done = project.manage("check")
-    assert [line.partition(":")[0] for line in done.stderr.splitlines() if "servicekit.E004" in line] == refused
+    assert [line.partition(":")[0] for line in done.stderr.splitlines() if "servicekit.E007" in line] == refused
     assert done.returncode == (1 if refused else 0), done.stderr
 
 
@@ -129,7 +129,7 @@ def test_the_hint_resolves_a_clash_and_keeps_the_rows(project: Project) -> None:
     project.must("shell", "-c", "Event.objects.create(name='kept')")
     project.write(table="outbox_event")
     error = project.manage("migrate").stderr
-    assert "worker.Event: (servicekit.E005) Its table 'outbox_event' is also a table of servicekit.outbox" in error
+    assert "worker.Event: (servicekit.E008) Its table 'outbox_event' is also a table of servicekit.outbox" in error
 
     project.write(table=error.partition('Set db_table = "')[2].partition('"')[0])
     project.must("makemigrations", "--name", "rename")
@@ -149,7 +149,7 @@ def test_with_routers_a_clash_is_a_warning_unless_they_keep_the_tables_apart(
     project: Project, router: str, is_warned: bool
 ) -> None:
     project.write(f'{LEGACY}DATABASE_ROUTERS = [{router}("worker")]', table="outbox_event")
-    assert ("servicekit.W005" in project.must("check")) == is_warned
+    assert ("servicekit.W008" in project.must("check")) == is_warned
 
 
 def messages_with(monkeypatch: pytest.MonkeyPatch, fields: dict | None = None, **options: object) -> list[str]:
@@ -180,7 +180,7 @@ def test_a_clash_names_the_migration_that_creates_our_table(
     monkeypatch: pytest.MonkeyPatch, table: str, migration: tuple
 ) -> None:
     (message,) = messages_with(monkeypatch, db_table=table)
-    assert message.startswith("servicekit.E005") and f"run_before = [{migration!r}]" in message
+    assert message.startswith("servicekit.E008") and f"run_before = [{migration!r}]" in message
 
 
 @pytest.mark.parametrize("is_indexed", [True, False])

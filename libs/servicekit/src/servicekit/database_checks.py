@@ -27,7 +27,7 @@ def check_vendors(**_: Any) -> list[CheckMessage]:
         if vendor not in (*databases.VENDORS, "unknown"):
             text = f"Its tables are in the database {alias!r}, which is {vendor}. Only SQLite and PostgreSQL are supported."
             hint = f"Use one of them for {alias!r}, or {remedy}. If you do not use {app}, remove it from INSTALLED_APPS."
-            errors.append(Error(text, hint, obj=app, id="servicekit.E004"))
+            errors.append(Error(text, hint, obj=app, id="servicekit.E007"))
     return errors
 
 
@@ -80,7 +80,7 @@ def _clash(model: type[Model], our_model: type[Model]) -> CheckMessage:
     # As in Django's own check, this is only a warning with routers, because a project may migrate each app to its own database.
     level, letter = (WARNING, "W") if router.routers else (ERROR, "E")
     text = f"Its table {table!r} is also a table of {our_app}, which cannot use another name."
-    return CheckMessage(level, text, hint, obj=model, id=f"servicekit.{letter}005")
+    return CheckMessage(level, text, hint, obj=model, id=f"servicekit.{letter}008")
 
 
 def _index_names(model: type[Model]) -> set[str]:
