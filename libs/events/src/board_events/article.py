@@ -9,7 +9,7 @@ aggregate and its version, so a consumer keeps the highest version and can ignor
 - `article-likes` is the number of likes: `article.liked`, `article.unliked` and `article.likes-counted`.
 - `article-moderation` is whether the article is locked and pinned: `article.moderated`.
 - `article-votes` is the number of people who have voted in its poll: `article.voted`, which names no voter and no option.
-- `article-views` is the number of views: `article.viewed`.
+- `article-views` is the number of views, and of the people who made them: `article.viewed`.
 
 `article.created` and `article.updated` have the field `reading` if only members or staff could read the article at that time.
 Making a board private sends no events, so a consumer that shows articles must also ask `board_rules.reading`.
@@ -41,6 +41,17 @@ Audience = Annotated[
         pattern="^(members|staff)$",
     ),
 ]
+IsEmptied = Annotated[
+    bool, Rules(description="True if its author has deleted its texts or has left, while its comments stay. False if absent.")
+]
+ViewerCount = Annotated[
+    int,
+    Rules(
+        description="How many different people other than the author have opened it. Absent if they were not counted from the "
+        "first view on, as for an imported article or one that an earlier release has counted.",
+        minimum=0,
+    ),
+]
 
 
 class Written(PostTexts, PostAttributes):
@@ -56,6 +67,7 @@ class Written(PostTexts, PostAttributes):
     has_poll: NotRequired[bool]
     poll_text: NotRequired[PollText]
     reading: NotRequired[Audience]
+    is_emptied: NotRequired[IsEmptied]
 
 
 class Removed(TypedDict):
@@ -96,11 +108,12 @@ class LikesCounted(Likes):
 
 
 class Views(TypedDict):
-    """The number of an article's views."""
+    """The number of an article's views, and of its viewers."""
 
     article_id: Id
     view_count: Count
     view_version: Version
+    viewer_count: NotRequired[ViewerCount]
 
 
 class Moderated(TypedDict):
