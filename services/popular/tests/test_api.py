@@ -3,7 +3,7 @@
 A like scores three points. Days are those of Seoul, and today is 2026-03-03.
 """
 
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -57,6 +57,30 @@ def test_response_has_the_ranked_articles_of_the_requested_day(web: Client, feed
     assert item["explanation"][0] == {"name": "likes", "count": 1, "weight": 3, "points": 3}
 
 
+def test_item_has_its_date_and_its_present_totals(web: Client, feed) -> None:
+    history = liked(100, "2026-03-01T12:00:00")
+    feed.deliver(*history.events, history.comment(history.now + timedelta(days=1)))
+    (item,) = web.get("/v1/popular?date=2026-03-01").json()["items"]
+    assert datetime.fromisoformat(item["created_at"]) == history.created_at
+    assert item["totals"].items() >= {"like_count": 1, "comment_count": 1, "view_count": 0}.items()
+    assert item["comment_count"] == 0
+
+
+@pytest.mark.parametrize(("query", "length"), [({}, 10), ({"limit": 1}, 1), ({"limit": 11}, 11), ({"limit": 100}, 12)])
+def test_limit_sets_the_length_of_a_list(web: Client, feed, monkeypatch, query: dict[str, int], length: int) -> None:
+    monkeypatch.setattr(selectors, "_now", lambda: datetime.fromisoformat("2026-03-04T00:00Z"))
+    for number in range(100, 112):
+        feed.deliver(*liked(number, "2026-03-03T12:00:00").events)
+    for ranking in ({}, {"period": "7d"}):
+        assert len(web.get("/v1/popular", query | ranking).json()["items"]) == length
+
+
+@pytest.mark.parametrize("text", ["0", "101", "ten"])
+def test_invalid_limit_gets_a_400_that_names_the_field(web: Client, text: str) -> None:
+    response = web.get("/v1/popular", {"limit": text})
+    assert (response.status_code, response.json()["errors"][0]["field"]) == (400, "limit")
+
+
 def test_date_defaults_to_today(web: Client, feed) -> None:
     feed.deliver(*liked(100, "2026-03-03T00:00:00").events)
     response = web.get("/v1/popular").json()
@@ -96,7 +120,7 @@ def test_valkey_outage_gets_a_503_with_retry_after(web: Client, settings) -> Non
 def test_openapi_document_has_every_path(web: Client) -> None:
     paths = yaml.safe_load(web.get("/v1/openapi").content)["paths"]
     assert set(paths) == {path for path, _ in served(urlpatterns)} >= {"/v1/popular", "/v1/comparison", "/v1/replays"}
-    assert [parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]] == ["date", "period", "Prefer"]
+    assert {parameter["name"] for parameter in paths["/v1/popular"]["get"]["parameters"]} == {"date", "period", "limit", "Prefer"}
 
 
 @pytest.mark.parametrize("path", ["/v1/popular", "/v1/popular?period=7d"])

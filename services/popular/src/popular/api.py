@@ -1,4 +1,4 @@
-"""The REST API of the popular service: one view that returns the ten highest-ranked articles of a day or a period."""
+"""The REST API of the popular service: one view that returns the highest-ranked articles of a day or a period."""
 
 from typing import Any
 
@@ -13,6 +13,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest.caching import cacheable
 from servicekit.rest.fields import IdField
+from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import BadInput
 from servicekit.runtime import change_feed
 
@@ -28,11 +29,23 @@ PERIOD = OpenApiParameter(
 )
 
 
+class SizeInput(serializers.Serializer[Any]):
+    limit = serializers.IntegerField(
+        min_value=1, max_value=PAGE_SIZE_MAX, default=selectors.SIZE, help_text="How many articles to list at most."
+    )
+
+
 class TermOutput(serializers.Serializer[Any]):
     name = serializers.CharField(help_text="A count, such as `likes`, or `base` for points that every article gets.")
     count = serializers.IntegerField(allow_null=True, help_text="Null for `base`.")
     weight = serializers.FloatField(allow_null=True, help_text="The points for each; null if the score is not a weighted sum.")
     points = serializers.FloatField()
+
+
+class TotalsOutput(serializers.Serializer[Any]):
+    like_count = serializers.IntegerField()
+    comment_count = serializers.IntegerField()
+    view_count = serializers.IntegerField()
 
 
 class ItemOutput(serializers.Serializer[Any]):
@@ -41,6 +54,8 @@ class ItemOutput(serializers.Serializer[Any]):
     board_id = IdField()
     title = serializers.CharField()
     writer_id = IdField(allow_null=True)
+    created_at = serializers.DateTimeField(allow_null=True, help_text="Null only while an upgrade rebuilds the rankings.")
+    totals = TotalsOutput(help_text="The article's present counts, as other lists show them, whether or not they earn points.")
     score = serializers.IntegerField()
     like_count = serializers.IntegerField()
     comment_count = serializers.IntegerField()
@@ -65,16 +80,19 @@ class PopularOutput(serializers.Serializer[Any]):
 class PopularView(APIView):
     """The popular articles of a day or a period."""
 
-    @extend_schema(parameters=[DATE, PERIOD], responses=PopularOutput)
+    @extend_schema(parameters=[DATE, PERIOD, SizeInput], responses=PopularOutput)
     def get(self, request: Request) -> Response:
         period = request.query_params.get("period")
         if period is not None and "date" in request.query_params:
             raise BadInput("period", "send either `period` or `date`, not both")
         day = selectors.parse_day(request.query_params.get("date"))
+        query = SizeInput(data=request.query_params)
+        query.is_valid(raise_exception=True)
+        size = query.validated_data["limit"]
         if period is None:
-            body = _explained(selectors.confirmed_list(day, scope_of(request)))
+            body = _explained(selectors.confirmed_list(day, scope_of(request), size))
         else:
-            body = {"period": period, **_explained(selectors.period_list(period, scope_of(request)))}
+            body = {"period": period, **_explained(selectors.period_list(period, scope_of(request), size))}
         groups = change_feed.of_projection(settings.SERVICE), change_feed.of_publisher(ARTICLE_SERVICE)
         return cacheable(Response({"date": day.isoformat(), **body}), *groups, is_personal=False)
 

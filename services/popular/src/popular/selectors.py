@@ -1,4 +1,4 @@
-"""Reads the ten best articles of a day or a period. The rankings in Valkey have every article with points."""
+"""Reads the best articles of a day or a period. The rankings in Valkey have every article with points."""
 
 import re
 from collections.abc import Callable
@@ -10,13 +10,14 @@ from typing import Any, NamedTuple
 from board_rules.reading.lag import ARTICLE_SERVICE, current_articles, is_behind
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.consuming import DependencyDown, Partition
+from servicekit.envelope import format_time
 from servicekit.projections import ProjectionStore, Ranking, configured_projection, live_store
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
 from popular import projection, scoring
-from popular.documents import Document
+from popular.documents import Document, current_of
 
-SIZE = 10
+SIZE = 10  # The length of a list, unless the caller asks for another.
 # If some of a day's best are private or deleted, further ones are read in batches, up to about this many.
 BATCH, CANDIDATES_MAX = 100, 1000
 DAYS = 7  # How many days have a list, including today.
@@ -63,15 +64,15 @@ def parse_day(text: str | None) -> date:
     return day
 
 
-def confirmed_list(day: date, scope: Scope = UNRESTRICTED) -> PopularList:
+def confirmed_list(day: date, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
     """Return the day's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey.
 
     While the ranking lags, the article service confirms them.
     """
-    return _best(f"day:{day.isoformat()}", projection.counts, scope)
+    return _best(f"day:{day.isoformat()}", projection.counts, scope, size)
 
 
-def period_list(period: str, scope: Scope = UNRESTRICTED) -> PopularList:
+def period_list(period: str, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
     """Return the best of the articles created in the last `period`, like `confirmed_list`. Raises BadInput if it is unknown."""
     if period not in scoring.PERIODS:
         raise BadInput("period", f"one of {', '.join(scoring.PERIODS)} is needed")
@@ -79,18 +80,22 @@ def period_list(period: str, scope: Scope = UNRESTRICTED) -> PopularList:
     since = now - scoring.PERIODS[period]
     day_count = (now.date() - since.date()).days + 1
     indexes = tuple(projection.current_index(since + timedelta(days=days)) for days in range(day_count))
-    return _best(indexes, projection.current_counts, scope, since)
+    return _best(indexes, projection.current_counts, scope, size, since)
 
 
 def _best(
-    index: str | tuple[str, ...], counts_of: Callable[[Document], tuple[int, ...]], scope: Scope, since: datetime | None = None
+    index: str | tuple[str, ...],
+    counts_of: Callable[[Document], tuple[int, ...]],
+    scope: Scope,
+    size: int,
+    since: datetime | None = None,
 ) -> PopularList:
     """Return the best articles of one or several sorted sets, without those created before `since`."""
     articles: dict[str, Document] = {}
     may_be_stale = False
     # A `Ranking` is a page of the sorted sets. It is larger for a caller from whom private articles may be hidden.
-    ranking = Ranking(index, limit=SIZE if scope.sees_all else 2 * SIZE)
-    while len(articles) < SIZE and ranking.skip < CANDIDATES_MAX:
+    ranking = Ranking(index, limit=size if scope.sees_all else min(size + SIZE, BATCH))
+    while len(articles) < size and ranking.skip < CANDIDATES_MAX:
         try:
             read = _store().read(projection.ARTICLE, ranking)
         except DependencyDown as error:
@@ -108,7 +113,7 @@ def _best(
         if len(rows) < ranking.limit:
             break
         ranking = replace(ranking, skip=ranking.skip + ranking.limit, limit=BATCH)
-    best = list(articles.items())[:SIZE]
+    best = list(articles.items())[:size]
     items = [_item(rank, key, document, counts_of(document)) for rank, (key, document) in enumerate(best, start=1)]
     is_incomplete = since is not None and not read.is_current  # An older format has the daily lists, but not the periods.
     return PopularList(items, may_be_stale or is_incomplete)
@@ -142,13 +147,17 @@ def _confirmed(documents: dict[str, Document]) -> dict[str, Document]:
 
 def _item(rank: int, article_id: str, document: Document, counts: tuple[int, ...]) -> dict[str, Any]:
     content = document["content"]
+    created_at = content.get("created_at")
+    totals = {name: total["count"] for name, total in current_of(document)["totals"].items()}
     return {
         "rank": rank,
         "article_id": article_id,
         "board_id": content["board_id"],
         "title": content["title"],
-        # Documents in the oldest format have no writer.
+        # Documents of older formats lack these two until they are rebuilt.
         "writer_id": content.get("writer_id"),
+        "created_at": created_at and format_time(datetime.fromisoformat(created_at)),
+        "totals": {ranked.count_field: totals.get(ranked.name, 0) for ranked in scoring.COUNTS},
         "score": scoring.score(*counts),
         **{ranked.count_field: count for ranked, count in zip(scoring.COUNTS, counts, strict=True)},
     }
