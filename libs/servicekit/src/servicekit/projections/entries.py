@@ -5,7 +5,8 @@ document's own key, so a transaction that watches that key notices changed entri
 """
 
 import json
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping, Sequence
+from typing import Any
 
 from redis import Redis
 
@@ -17,6 +18,57 @@ PART = "entries"
 Needs = Callable[[Document], Iterable[str]]
 ROUNDS_MAX = 5  # An entry can lead to another one, which takes a further round trip.
 _ENTRY_JSON = json.JSONEncoder(separators=(",", ":"), sort_keys=True)  # With options, `json.dumps` builds one for each call.
+
+
+class EntryNotLoaded(RuntimeError):
+    """A handler has used an entry that `entry_keys` did not name. It is no KeyError, which would mean that there is none."""
+
+
+class CheckedEntries(MutableMapping[str, Any]):
+    """The entries that a handler gets with `strict_entries`. Any use of a key that was not loaded raises EntryNotLoaded."""
+
+    def __init__(self, entries: Mapping[str, Any], loaded_keys: set[str]) -> None:
+        self.found, self._loaded_keys = dict(entries), loaded_keys
+
+    def _checked(self, key: str) -> str:
+        if key not in self._loaded_keys:
+            raise EntryNotLoaded(f"the entry {key!r} was not loaded; name it in the projection's `entry_keys`")
+        return key
+
+    def __getitem__(self, key: str) -> Any:
+        return self.found[self._checked(key)]
+
+    def __setitem__(self, key: str, entry: Any) -> None:
+        self.found[self._checked(key)] = entry
+
+    def __delitem__(self, key: str) -> None:
+        del self.found[self._checked(key)]
+
+    def __iter__(self) -> Iterator[str]:
+        raise EntryNotLoaded("only some entries are loaded, so they cannot be listed; use `copy()` to get a copy to change")
+
+    def __len__(self) -> int:
+        raise EntryNotLoaded("only some entries are loaded, so they cannot be counted; keep their number in the document")
+
+    def get(self, key: str, default: Any = None) -> Any:  # The inherited method is slow for a missing entry.
+        return self.found.get(self._checked(key), default)
+
+    def copy(self) -> "CheckedEntries":
+        return CheckedEntries(self.found, self._loaded_keys)
+
+
+def with_checks(document: Document, loaded_keys: Iterable[str]) -> Document:
+    """Return a copy of the document whose entries are `CheckedEntries`."""
+    return {**document, PART: CheckedEntries(document.get(PART, {}), set(loaded_keys))}
+
+
+def without_checks(document: Document) -> Document:
+    """Return a copy of the document whose entries are a plain dict, which is left out if it is empty."""
+    result = dict(document)
+    entries = result.pop(PART, None)
+    if found := entries.found if isinstance(entries, CheckedEntries) else entries:
+        result[PART] = found
+    return result
 
 
 def load_needed(transaction: BufferedTransaction, documents: Mapping[str, Document], needs: Sequence[tuple[str, Needs]]) -> None:

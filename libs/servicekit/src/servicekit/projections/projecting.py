@@ -16,6 +16,7 @@ from servicekit.consuming.groups import ConsumerGroup
 from servicekit.consuming.positions import BatchRefused, Partition, Step
 from servicekit.correlation import correlated
 from servicekit.envelope import KINDS, Envelope
+from servicekit.projections import entries
 from servicekit.projections.documents import Change, Tell, replace_document
 from servicekit.projections.reads import Document
 from servicekit.projections.store import ProjectionStore, connect
@@ -42,6 +43,8 @@ class DocumentProjection:
       at least one other part, and name here the keys that an event's handler reads or writes. Only those are loaded. The function
       is called again once they are, so one entry can lead to another. Like a handler, it may get an empty document.
     - `lazy_entries` is for entries that only events need. A merge and the periodic comparison then load none of them.
+    - `strict_entries` raises an error when a handler uses an entry that `entry_keys` has not named. Otherwise it looks missing.
+      The handler then gets a mapping that it cannot iterate over, and changes a `copy()` of it.
     """
 
     shape: int
@@ -53,6 +56,7 @@ class DocumentProjection:
     entry_keys: Callable[[Document, Envelope], Iterable[str]] | None = None
     group: ConsumerGroup | None = None
     lazy_entries: bool = False
+    strict_entries: bool = False
 
     @property
     def group_name(self) -> str:
@@ -104,7 +108,11 @@ class Projecting:
 
         def decide(document: Document | None) -> Change | None:
             with correlated(envelope.correlationid):
-                after = handler(document or {}, envelope)
+                if entry_keys is not None and self._projection.strict_entries:
+                    checked = entries.with_checks(document or {}, entry_keys(document or {}, envelope))
+                    after = entries.without_checks(handler(checked, envelope))
+                else:
+                    after = handler(document or {}, envelope)
             return None if after == document else replace_document(self._projection.change, document, after)
 
         needs = None if entry_keys is None else lambda document: entry_keys(document, envelope)
