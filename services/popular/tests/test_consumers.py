@@ -3,6 +3,7 @@
 `ranked` returns the ids in an index, best first.
 """
 
+from copy import deepcopy
 from dataclasses import replace
 from datetime import datetime
 
@@ -12,9 +13,10 @@ from event_histories import History, deliveries, histories
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
-from popular import consumers
+from popular import consumers, people
 from popular.projection import SHAPE
 from reading_suite import Feed, contents, ranked
+from servicekit.projections.entries import EntryNotLoaded
 from servicekit.projections.projecting import configured_projection
 from servicekit.projections.worker import make_consumer
 
@@ -86,3 +88,19 @@ def test_the_setting_projection_takes_precedence_over_the_app(settings, monkeypa
     other = replace(consumers.PROJECTION, shape=SHAPE + 1)
     monkeypatch.setattr(consumers, "PROJECTION", other)
     assert configured_projection() is other
+
+
+def test_a_handler_that_reads_an_entry_which_was_not_loaded_gets_an_error(feed, monkeypatch) -> None:
+    monkeypatch.setattr(people, "author_of", lambda document: document["entries"].get("like:8"))
+    with pytest.raises(EntryNotLoaded, match="'like:8' was not loaded; name it in the projection's `entry_keys`"):
+        feed.deliver(History("100").like(user_id="7"))
+
+
+@given(histories(views=True))
+def test_no_handler_changes_its_argument(history: History) -> None:
+    document = {}
+    for event in history.events:
+        before = deepcopy(document)
+        after = consumers.group.handlers[event.type](document, event)
+        assert document == before
+        document = after

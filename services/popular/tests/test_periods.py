@@ -12,7 +12,7 @@ from event_histories import BEGIN, History, id_of
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
-from popular import people, projection, selectors, tasks
+from popular import daily, people, projection, selectors, tasks
 from reading_suite import Feed
 from servicekit.envelope import Envelope
 
@@ -52,7 +52,7 @@ def test_each_person_counts_once_and_the_author_never(feed, listed) -> None:
         noisy.comment(writer_id=writer_id)
     feed.deliver(*liked.events, *noisy.events)
     assert list(listed().items()) == [("100", (1, 0, 0)), ("101", (0, 1, 0))]
-    assert [item["comment_count"] for item in selectors.confirmed_list(BEGIN.date()).items] == [6, 0]
+    assert [item["comment_count"] for item in selectors.daily_list(BEGIN.date()).items] == [6, 0]
 
 
 def test_points_come_and_go_after_midnight(feed, listed) -> None:
@@ -73,7 +73,7 @@ def test_period_keeps_its_length_when_the_clocks_change(feed, listed, settings, 
     history = post(at=datetime.fromisoformat(created))
     feed.deliver(*history.events, history.like())
     end = history.created_at + days * DAY
-    monkeypatch.setattr(tasks, "today", lambda: projection.day_of(end, projection.board_zone()))
+    monkeypatch.setattr(tasks, "today", lambda: daily.day_of(end, daily.board_zone()))
     tasks.prune()
     assert list(listed(period, end)) == ["100"]
     assert listed(period, end + timedelta(seconds=1)) == {}
@@ -102,11 +102,11 @@ def test_neither_the_document_nor_what_an_event_loads_grows_with_the_comments(fe
         sizes.append(client.strlen(f"popular:{projection.SHAPE}.1:document:article:100"))
     assert sizes[10] == sizes[-1] > 0
 
-    spy = Mock(wraps=people.take_comment)
-    monkeypatch.setattr(people, "take_comment", spy)
+    spy = Mock(wraps=people.take_commenter)
+    monkeypatch.setattr(people, "take_commenter", spy)
     feed.deliver(history.uncomment(comment_id="1001"))
-    document, _ = spy.call_args.args
-    assert document["entries"].keys() == {"comment:1001", "writer:10"}
+    document, *_ = spy.call_args.args
+    assert document["entries"].found.keys() == {"comment:1001", "writer:10"}
 
 
 @pytest.mark.parametrize("query", ["period=", "period=1y", "period=7d&date=2026-03-01"])

@@ -56,7 +56,7 @@ def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, 
         feed.deliver(post.create(), post.like())
     # All scores are equal, so higher ids rank first. Post 12 has moved to the private board, but its event has not arrived.
     reading.set(boards={1: EVERYBODY, 2: MEMBERS}, posts=posts | {12: "2"})
-    found = selectors.confirmed_list(date(2026, 3, 1), lease.scope(EVERYBODY)).items
+    found = selectors.daily_list(date(2026, 3, 1), lease.scope(EVERYBODY)).items
     assert [(item["rank"], int(item["article_id"])) for item in found] == [(rank, 12 - rank) for rank in range(1, 11)]
     monkeypatch.setattr(selectors, "_now", lambda: BEGIN)
     assert selectors.period_list("30d", lease.scope(EVERYBODY)).items == found

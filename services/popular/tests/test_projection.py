@@ -15,8 +15,8 @@ import pytest
 from event_histories import History, deliveries, histories, id_of
 from hypothesis import given
 from hypothesis import strategies as st
-from popular import consumers, projection
-from popular.documents import Document
+from popular import consumers, daily, projection
+from popular.documents import Document, is_shown
 from servicekit.envelope import Envelope
 from servicekit.ids import IMPORT_MARK
 
@@ -80,7 +80,7 @@ def test_like_scores_three_points_a_comment_two_and_a_view_one(likes: int, comme
         history.comment()
     for _ in range(views):
         history.view()
-    assert projection.counts(document(history.events))[:3] == (likes, comments, views)
+    assert daily.counts(document(history.events))[:3] == (likes, comments, views)
     assert projection.score(document(history.events)) == points
 
 
@@ -128,7 +128,7 @@ def test_days_follow_the_time_zone_across_daylight_saving_changes(
     settings.BOARD_ZONE = zone
     found = document(history.events)
     assert found["content"]["day"] == created[:10]
-    assert projection.counts(found)[:3] == (1, 0, 0)
+    assert daily.counts(found)[:3] == (1, 0, 0)
 
 
 @pytest.mark.parametrize("at", [seoul(1, "23:00:00"), seoul(5, "09:00:00")])
@@ -138,7 +138,7 @@ def test_deleted_article_leaves_its_ranking_even_on_a_later_day(at: datetime) ->
     history.like(seoul(1, "10:00:00"))
     history.delete(at)
     found = document(history.events)
-    assert not projection.is_shown(found)
+    assert not is_shown(found)
     assert daily_places(found) == {"day:2026-03-01": None}
 
 
@@ -164,7 +164,7 @@ def test_article_with_only_counts_is_not_ranked() -> None:
     history.create()
     event = history.comment()
     found: dict[str, Any] = document([event])
-    assert not projection.is_shown(found)
+    assert not is_shown(found)
     assert daily_places(found) == {}
 
 
@@ -214,4 +214,4 @@ def test_the_released_handlers_for_a_zone_do_what_the_consumers_do() -> None:
         found = released[event.type](found, event)
         assert found.items() <= document(history.events[:count]).items()
         assert daily_places(found) == daily_places(document(history.events[:count]))
-    assert projection.counts(found)[:3] == (1, 1, 1)
+    assert daily.counts(found)[:3] == (1, 1, 1)

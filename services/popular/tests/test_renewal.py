@@ -30,7 +30,7 @@ def test_old_format_is_served_until_it_is_rebuilt(client: Redis, store, settings
     publish(*history.events)
 
     def item() -> dict[str, object]:
-        return selectors.confirmed_list(date(2026, 3, 1)).items[0]
+        return selectors.daily_list(date(2026, 3, 1)).items[0]
 
     store.adopt()  # As at the worker's start: the existing data becomes the live data.
     old = item()
@@ -38,5 +38,6 @@ def test_old_format_is_served_until_it_is_rebuilt(client: Redis, store, settings
     assert selectors.period_list("7d").may_be_stale
     with consuming(make_renewal()):
         wait_until(store.is_current, "the new projection")
-    assert item() == {**old, "writer_id": "5"}
+    totals = {**old["totals"], "like_count": 1, "comment_count": 1}
+    assert item() == {**old, "writer_id": "5", "created_at": "2026-03-01T03:00:00.000Z", "totals": totals}
     assert list(client.scan_iter("popular:1:*")) == []

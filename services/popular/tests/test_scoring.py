@@ -10,7 +10,7 @@ from board_events import article
 from django.apps import apps
 from django.test import Client
 from event_histories import History
-from popular import consumers, projection, scoring, selectors
+from popular import consumers, daily, scoring, selectors
 from popular.weights import explain
 from reading_suite import Feed
 
@@ -49,14 +49,13 @@ def test_a_declared_count_is_consumed_ranked_and_explained(store, monkeypatch: p
     votes = scoring.RankedCount("votes", (article.VOTED,), "voter_count", "vote_version")
     monkeypatch.setattr(scoring, "COUNTS", (*scoring.COUNTS[:3], votes))
     monkeypatch.setattr(scoring, "score", lambda likes, comments, views, votes: likes + votes * 5)
-    # These two are computed when their modules are imported.
-    monkeypatch.setattr(projection, "COUNTED", runpy.run_path(projection.__file__)["COUNTED"])
+    # The handlers are registered when their module is imported.
     monkeypatch.setattr(apps.get_app_config("popular"), "projection", runpy.run_path(consumers.__file__)["PROJECTION"])
     created = History("100").create(datetime.now(UTC))
     voted = replace(created, type=article.VOTED, data={"article_id": "100", "voter_count": 2, "vote_version": 2})
     Feed(store).deliver(created, voted)
 
-    for query in ({"period": "24h"}, {"date": projection.day_of(created.time, projection.board_zone())}):
+    for query in ({"period": "24h"}, {"date": daily.day_of(created.time, daily.board_zone())}):
         (item,) = Client().get("/v1/popular", query).json()["items"]
         assert (item["score"], item["explanation"][-1]) == (10, {"name": "votes", "count": 2, "weight": 5, "points": 10})
 

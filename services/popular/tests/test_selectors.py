@@ -32,7 +32,7 @@ def article(number: int, likes: int, day: int = 1) -> History:
 
 
 def ranked(day: date = DAY) -> list[str]:
-    return [item["article_id"] for item in selectors.confirmed_list(day).items]
+    return [item["article_id"] for item in selectors.daily_list(day).items]
 
 
 def test_item_has_the_score_and_the_counts_behind_it(feed) -> None:
@@ -40,7 +40,7 @@ def test_item_has_the_score_and_the_counts_behind_it(feed) -> None:
     history.comment(seoul(1, "13:00:00"))
     history.view(seoul(1, "13:00:00"))
     feed.deliver(*history.events)
-    (item,) = selectors.confirmed_list(DAY).items
+    (item,) = selectors.daily_list(DAY).items
     expected = {
         "rank": 1,
         "article_id": "100",
@@ -98,14 +98,14 @@ def test_a_late_comment_event_of_the_day_still_counts(feed) -> None:
     history = article(100, 1)
     late = history.comment(seoul(1, "23:59:59"))
     feed.deliver(*history.article_events, article(101, 1, day=8).create(), late)
-    assert [(item["article_id"], item["score"]) for item in selectors.confirmed_list(DAY).items] == [("100", 5)]
+    assert [(item["article_id"], item["score"]) for item in selectors.daily_list(DAY).items] == [("100", 5)]
 
 
 def test_title_edited_on_a_later_day_is_shown(feed) -> None:
     history = article(100, 1)
     history.update(seoul(4, "09:00:00"), title="새 제목")
     feed.deliver(*history.events)
-    assert [item["title"] for item in selectors.confirmed_list(DAY).items] == ["새 제목"]
+    assert [item["title"] for item in selectors.daily_list(DAY).items] == ["새 제목"]
 
 
 def test_next_article_moves_up_when_one_is_deleted(feed) -> None:
@@ -115,7 +115,7 @@ def test_next_article_moves_up_when_one_is_deleted(feed) -> None:
     assert ranked() == [str(number) for number in range(11, 1, -1)]
     feed.deliver(articles[10].delete(seoul(3, "09:00:00")))
     assert ranked() == [str(number) for number in range(10, 0, -1)]
-    assert [item["rank"] for item in selectors.confirmed_list(DAY).items] == list(range(1, 11))
+    assert [item["rank"] for item in selectors.daily_list(DAY).items] == list(range(1, 11))
 
 
 @pytest.mark.parametrize("damaged", ["", "no json"])
@@ -123,7 +123,7 @@ def test_corrupt_document_is_skipped(feed, client, damaged: str) -> None:
     first, second = article(100, 2), article(101, 1)
     feed.deliver(*first.events, *second.events)
     client.set(f"popular:{SHAPE}.1:document:article:100", damaged)
-    assert [(item["rank"], item["article_id"]) for item in selectors.confirmed_list(DAY).items] == [(1, "101")]
+    assert [(item["rank"], item["article_id"]) for item in selectors.daily_list(DAY).items] == [(1, "101")]
 
 
 def test_today_uses_the_boards_time_zone(settings) -> None:
@@ -153,7 +153,7 @@ def test_valkey_outage_raises_unavailable(tmp_path, settings) -> None:
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url
         selectors._store.cache_clear()
-        assert selectors.confirmed_list(DAY).items == []
+        assert selectors.daily_list(DAY).items == []
         server.kill()
         with pytest.raises(Unavailable):
-            selectors.confirmed_list(DAY)
+            selectors.daily_list(DAY)

@@ -18,7 +18,7 @@ from event_histories import History, histories
 from fake_owners import FakeOwners, article_state, comment_count
 from hypothesis import given
 from hypothesis import strategies as st
-from popular import consumers, projection, tasks
+from popular import consumers, periods, projection, tasks
 from popular.projection import SHAPE
 from popular.upkeep.comparison import Rules
 from reading_suite import Feed, contents
@@ -129,7 +129,7 @@ def test_comparison_learns_that_a_like_is_the_authors(articles: list[History], s
     (stored,) = store.documents("article", ["101"])
     answers = {"article": {**article_state(articles[1]), "liked_by_writer": True}, "comments": comment_count(articles[1])}
     expected = Rules(SEOUL, lambda: DAY).expected(stored, answers)
-    assert (projection.current_counts(stored)[0], projection.current_counts(expected)[0]) == (2, 1)
+    assert (periods.counts(stored)[0], periods.counts(expected)[0]) == (2, 1)
 
 
 def test_expired_articles_are_pruned_and_the_comparison_does_not_restore_them(
@@ -194,7 +194,7 @@ def test_a_view_during_the_comparison_does_not_lose_the_repaired_commenter(artic
     tasks.compare()
     feed.deliver(late_comment)
     (stored,) = store.documents("article", ["100"])
-    assert projection.current_counts(stored)[:3] == (1, 2, 1)
+    assert periods.counts(stored)[:3] == (1, 2, 1)
 
 
 @pytest.mark.parametrize("entry", ["comment:1001", "writer:9"])

@@ -10,11 +10,39 @@ from servicekit.envelope import Envelope
 from servicekit.ids import made_at
 from servicekit.projections import DocumentProjection, Handler
 
-from popular import consumers, selectors
+from popular import consumers, daily, people, scoring, selectors
+from popular.daily import day_of, take_count
 from popular.documents import Document
-from popular.projection import day_of, take_count, take_removed, take_written
+from popular.projection import take_removed, take_written
 
 NOTHING = {"version": 0}
+COUNTED = tuple(ranked.name for ranked in scoring.COUNTS)
+
+
+def score(document: Document) -> float:
+    return scoring.score(*daily.counts(document))
+
+
+def handle(document: Document, event: Envelope) -> Document:
+    """Apply an event of any type that the consumer handles."""
+    result: Document = consumers.group.handlers[event.type](document, event)
+    return result
+
+
+def take_like(document: Document, event: Envelope) -> Document:
+    data = event.data
+    if event.type in (article.LIKED, article.UNLIKED):
+        return people.take_liker(document, data["user_id"], data["like_version"], liked=event.type == article.LIKED)
+    if "writer_id" in data and "liked_by_writer" in data:
+        return people.take_liker(document, data["writer_id"], data["like_version"], liked=data["liked_by_writer"])
+    return document
+
+
+def take_comment(document: Document, event: Envelope) -> Document:
+    if event.type not in (comment.CREATED, comment.DELETED):
+        return document
+    writer_id = event.data["writer_id"] if event.type == comment.CREATED else None
+    return people.take_commenter(document, event.data["comment_id"], event.data["comment_version"], writer_id)
 
 
 def take_views(document: Document, data: article.Views, time: datetime, zone: ZoneInfo) -> Document:
@@ -59,5 +87,5 @@ def make_projection() -> DocumentProjection:  # The setting PROJECTION may name 
 
 
 def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]:
-    """Return the items of `selectors.confirmed_list`."""
-    return selectors.confirmed_list(day, scope).items
+    """Return the items of `selectors.daily_list`."""
+    return selectors.daily_list(day, scope).items

@@ -90,7 +90,7 @@ class PopularView(APIView):
         query.is_valid(raise_exception=True)
         size = query.validated_data["limit"]
         if period is None:
-            body = _explained(selectors.confirmed_list(day, scope_of(request), size))
+            body = _explained(selectors.daily_list(day, scope_of(request), size))
         else:
             body = {"period": period, **_explained(selectors.period_list(period, scope_of(request), size))}
         groups = change_feed.of_projection(settings.SERVICE), change_feed.of_publisher(ARTICLE_SERVICE)

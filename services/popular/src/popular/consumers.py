@@ -1,7 +1,10 @@
 """The consumer group "popular": the events that it reads, and what each one does to an article's document in Valkey.
 
+There are two rankings, `daily` and `periods`. Both are computed from that document, by the formula in `scoring`.
+
 `manage.py worker` polls Kafka with a `servicekit.consuming.GroupConsumer`. For each event it calls the handler with the stored
-document, and saves the result, the article's place in the ranking and the Kafka offset in one transaction.
+document, and saves the result, the article's places in the rankings and the Kafka offset in one transaction.
+No function changes the document that it gets: each returns a copy. Only this file looks at an event's type.
 An event can arrive twice or late, so it carries a total and a version, and each `take_` function keeps the highest version.
 """
 
@@ -13,8 +16,9 @@ from servicekit.envelope import Envelope
 from servicekit.projections import DocumentProjection
 
 from popular import people, scoring
+from popular.daily import board_zone
 from popular.documents import Document
-from popular.projection import SHAPE, board_zone, change, is_pruned, take_removed, take_totals, take_written
+from popular.projection import SHAPE, change, is_pruned, take_removed, take_totals, take_written
 
 group = ConsumerGroup(settings.GROUP, topics=[ARTICLE_TOPIC, COMMENT_TOPIC])
 
@@ -35,32 +39,50 @@ def removed(document: Document, event: Envelope[article.Removed]) -> Document:
 
 
 @group.handles(article.LIKED)
-@group.handles(article.UNLIKED)
-@group.handles(article.LIKES_COUNTED)
-def liked(document: Document, event: Envelope[article.Likes]) -> Document:
+def like_added(document: Document, event: Envelope[article.LikeChanged]) -> Document:
     document = take_totals(document, event)
-    return people.take_like(document, event)
+    return people.take_liker(document, event.data["user_id"], event.data["like_version"], liked=True)
+
+
+@group.handles(article.UNLIKED)
+def like_removed(document: Document, event: Envelope[article.LikeChanged]) -> Document:
+    document = take_totals(document, event)
+    return people.take_liker(document, event.data["user_id"], event.data["like_version"], liked=False)
+
+
+@group.handles(article.LIKES_COUNTED)
+def likes_counted(document: Document, event: Envelope[article.LikesCounted]) -> Document:
+    """A republish replaces the single likes by their total, and says only whether the author's own like is among them."""
+    document = take_totals(document, event)
+    data = event.data
+    if "writer_id" not in data or "liked_by_writer" not in data:
+        return document
+    return people.take_liker(document, data["writer_id"], data["like_version"], liked=data["liked_by_writer"])
 
 
 @group.handles(comment.CREATED)
-@group.handles(comment.UPDATED)
-@group.handles(comment.DELETED)
-@group.handles(comment.COUNTED)
-def commented(document: Document, event: Envelope[comment.Thread]) -> Document:
+def comment_added(document: Document, event: Envelope[comment.Created]) -> Document:
     document = take_totals(document, event)
-    return people.take_comment(document, event)
+    return people.take_commenter(document, event.data["comment_id"], event.data["comment_version"], event.data["writer_id"])
+
+
+@group.handles(comment.DELETED)
+def comment_removed(document: Document, event: Envelope[comment.Deleted]) -> Document:
+    document = take_totals(document, event)
+    return people.take_commenter(document, event.data["comment_id"], event.data["comment_version"], writer_id=None)
 
 
 @group.handles(article.VIEWED)
 def viewed(document: Document, event: Envelope[article.Views]) -> Document:
-    return document if is_pruned(document, event) else take_totals(document, event)
+    if is_pruned(document, event):
+        return document
+    return take_totals(document, event)
 
 
-# A further count in `scoring.COUNTS` needs no handler of its own.
-for _ranked in scoring.COUNTS:
-    for _event_type in _ranked.events:
-        if _event_type not in group.handlers:
-            group.handles(_event_type)(take_totals)
+# The other events of `scoring.COUNTS`, such as `comment.counted`, only bring a total. So a new count needs no handler.
+_counting_types = {event_type for ranked in scoring.COUNTS for event_type in ranked.events}
+for _event_type in _counting_types.difference(group.handlers):
+    group.handles(_event_type)(take_totals)
 
 # After each handler, `change` computes the article's scores. When you add a handler, rebuild the projection or raise SHAPE.
-PROJECTION = DocumentProjection(SHAPE, group.handlers, change, entry_keys=people.entry_keys, group=group)
+PROJECTION = DocumentProjection(SHAPE, group.handlers, change, group=group, entry_keys=people.entry_keys, strict_entries=True)

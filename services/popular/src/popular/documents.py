@@ -1,6 +1,6 @@
 """The type of the JSON document that popular keeps in Valkey for each article. After a change, raise `projection.SHAPE`."""
 
-from typing import Any, NamedTuple, NotRequired, TypedDict, cast
+from typing import Any, NamedTuple, NotRequired, TypedDict
 
 CountedPart = str  # The name of one of `scoring.COUNTS`.
 # The `DailyCount` at the end of each day, as a JSON array, by the day's ISO date: {"2026-03-01": [8, 6]}.
@@ -12,11 +12,8 @@ class DailyCount(NamedTuple):
     total: int
 
 
-_NO_COUNT = DailyCount(version=0, total=0)
-
-
 class Content(TypedDict):
-    """What the ranking needs of the article itself."""
+    """What both rankings need of the article itself."""
 
     version: int
     board_id: str
@@ -56,9 +53,9 @@ class Document(TypedDict, total=False):
     """Any part may be missing. The topics have no common order, so a comment may arrive before its article."""
 
     content: Content
-    current: Current
-    entries: dict[str, Any]  # Who has liked and commented. They are stored beside the document; see `people`.
-    # The counts of the daily lists. A further count in `scoring.COUNTS` gets such a part too, through `with_days`.
+    current: Current  # For the periods.
+    entries: dict[str, Any]  # For the periods: who has liked and commented. They are stored apart; see `people`.
+    # The counts of the daily lists. A further count in `scoring.COUNTS` gets such a part too, through `daily.with_days`.
     likes: DailyCounts
     comments: DailyCounts
     views: DailyCounts
@@ -71,18 +68,6 @@ def current_of(document: Document) -> Current:
     return Current(totals={}, commenters=0, author_liked=False, author_commented=False)
 
 
-def days_of(document: Document, part: CountedPart) -> DailyCounts:
-    return cast("DailyCounts", document.get(part, {}))
-
-
-def with_days(document: Document, part: CountedPart, days: DailyCounts) -> Document:
-    """Replace a part's daily counts. An empty part is left out, so that the order of the two topics leaves no trace."""
-    parts: dict[str, object] = {**document, part: days}
-    if not days:
-        del parts[part]
-    return cast("Document", parts)
-
-
-def newest(days: DailyCounts) -> DailyCount:
-    """Return the count with the highest version, or zeros."""
-    return DailyCount(*max(days.values())) if days else _NO_COUNT
+def is_shown(document: Document) -> bool:
+    """Whether the article is known, and neither deleted nor hidden."""
+    return "content" in document and not document["content"]["deleted"]

@@ -12,7 +12,7 @@ from servicekit.envelope import EventType
 
 
 class RankedCount(NamedTuple):
-    """A number that earns an article points. Each of its `events` has the new total and its version, in the two named fields."""
+    """A number that earns an article points. Its `events` are all that have its new total and version, in these two fields."""
 
     name: str
     events: tuple[EventType[Any], ...]

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
-from functools import cache
+from functools import cache, partial
 from typing import Any, NamedTuple
 
 from board_rules.reading.lag import ARTICLE_SERVICE, current_articles, is_behind
@@ -14,8 +14,8 @@ from servicekit.envelope import format_time
 from servicekit.projections import ProjectionStore, Ranking, configured_projection, live_store
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
-from popular import projection, scoring
-from popular.documents import Document, current_of
+from popular import daily, periods, projection, scoring
+from popular.documents import Document
 
 SIZE = 10  # The length of a list, unless the caller asks for another.
 # If some of a day's best are private or deleted, further ones are read in batches, up to about this many.
@@ -27,6 +27,12 @@ DAY = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 class PopularList(NamedTuple):
     items: list[dict[str, Any]]
     may_be_stale: bool  # Whether the ranking lags and the article service did not respond, or it is not built yet.
+
+
+class _Best(NamedTuple):
+    articles: list[tuple[str, Document]]  # Each with its id, best first.
+    is_unconfirmed: bool
+    is_older_format: bool
 
 
 @cache
@@ -44,7 +50,7 @@ def _now() -> datetime:
 
 
 def today() -> date:
-    return datetime.now(projection.board_zone()).date()
+    return datetime.now(daily.board_zone()).date()
 
 
 def parse_day(text: str | None) -> date:
@@ -64,35 +70,29 @@ def parse_day(text: str | None) -> date:
     return day
 
 
-def confirmed_list(day: date, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
-    """Return the day's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey.
-
-    While the ranking lags, the article service confirms them.
-    """
-    return _best(f"day:{day.isoformat()}", projection.counts, scope, size)
+def daily_list(day: date, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
+    """Return the day's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey."""
+    best = _best(daily.index(day.isoformat()), daily.is_ranked, scope, size)
+    items = [_item(rank, key, document, daily.counts(document)) for rank, (key, document) in enumerate(best.articles, start=1)]
+    return PopularList(items, best.is_unconfirmed)
 
 
 def period_list(period: str, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
-    """Return the best of the articles created in the last `period`, like `confirmed_list`. Raises BadInput if it is unknown."""
+    """Return the best of the articles created in the last `period`, like `daily_list`. Raises BadInput if it is unknown."""
     if period not in scoring.PERIODS:
         raise BadInput("period", f"one of {', '.join(scoring.PERIODS)} is needed")
     now = _now()  # In UTC, so that a change of the clocks makes no period longer or shorter.
-    since = now - scoring.PERIODS[period]
-    day_count = (now.date() - since.date()).days + 1
-    indexes = tuple(projection.current_index(since + timedelta(days=days)) for days in range(day_count))
-    return _best(indexes, projection.current_counts, scope, size, since)
+    start = now - scoring.PERIODS[period]
+    best = _best(periods.indexes(start, now), partial(periods.is_listed, start=start), scope, size)
+    items = [_item(rank, key, document, periods.counts(document)) for rank, (key, document) in enumerate(best.articles, start=1)]
+    # An older format has the same daily lists, but not the same periods.
+    return PopularList(items, best.is_unconfirmed or best.is_older_format)
 
 
-def _best(
-    index: str | tuple[str, ...],
-    counts_of: Callable[[Document], tuple[int, ...]],
-    scope: Scope,
-    size: int,
-    since: datetime | None = None,
-) -> PopularList:
-    """Return the best articles of one or several sorted sets, without those created before `since`."""
+def _best(index: str | tuple[str, ...], is_listed: Callable[[Document], bool], scope: Scope, size: int) -> _Best:
+    """Return the best articles of one or several sorted sets. While the consumer lags, the article service confirms them."""
     articles: dict[str, Document] = {}
-    may_be_stale = False
+    is_unconfirmed = False
     # A `Ranking` is a page of the sorted sets. It is larger for a caller from whom private articles may be hidden.
     ranking = Ranking(index, limit=size if scope.sees_all else min(size + SIZE, BATCH))
     while len(articles) < size and ranking.skip < CANDIDATES_MAX:
@@ -102,30 +102,18 @@ def _best(
             raise Unavailable(str(error)) from error
         rows = read.found
         # A corrupt document is None: skip it.
-        documents = {row.id: row.document for row in rows if row.document is not None and _is_listed(row.document, since)}
+        documents = {row.id: row.document for row in rows if row.document is not None and is_listed(row.document)}
         documents = _readable(documents, scope)
-        if not may_be_stale and is_behind(read.lag_ms(_partitions()), ARTICLE_SERVICE):
+        if not is_unconfirmed and is_behind(read.lag_ms(_partitions()), ARTICLE_SERVICE):
             try:
                 documents = _readable(_confirmed(documents), scope)  # Confirming can reveal a move to a private board.
             except Unavailable:
-                may_be_stale = True
+                is_unconfirmed = True
         articles |= documents
         if len(rows) < ranking.limit:
             break
         ranking = replace(ranking, skip=ranking.skip + ranking.limit, limit=BATCH)
-    best = list(articles.items())[:size]
-    items = [_item(rank, key, document, counts_of(document)) for rank, (key, document) in enumerate(best, start=1)]
-    is_incomplete = since is not None and not read.is_current  # An older format has the daily lists, but not the periods.
-    return PopularList(items, may_be_stale or is_incomplete)
-
-
-def _is_listed(document: Document, since: datetime | None) -> bool:
-    if not projection.is_shown(document):
-        return False
-    if since is None:
-        return True
-    created_at = document["content"].get("created_at")
-    return created_at is not None and datetime.fromisoformat(created_at) >= since
+    return _Best(list(articles.items())[:size], is_unconfirmed, is_older_format=not read.is_current)
 
 
 def _readable(documents: dict[str, Document], scope: Scope) -> dict[str, Document]:
@@ -139,7 +127,7 @@ def _confirmed(documents: dict[str, Document]) -> dict[str, Document]:
     """Drop the articles that are deleted or hidden by now, and give the others their current titles and boards."""
     articles = current_articles(documents)
     return {
-        key: projection.take_content(document, articles[int(key)], projection.board_zone(), deleted=False)
+        key: projection.take_content(document, articles[int(key)], daily.board_zone(), deleted=False)
         for key, document in documents.items()
         if int(key) in articles
     }
@@ -148,7 +136,7 @@ def _confirmed(documents: dict[str, Document]) -> dict[str, Document]:
 def _item(rank: int, article_id: str, document: Document, counts: tuple[int, ...]) -> dict[str, Any]:
     content = document["content"]
     created_at = content.get("created_at")
-    totals = {name: total["count"] for name, total in current_of(document)["totals"].items()}
+    totals = periods.totals(document)
     return {
         "rank": rank,
         "article_id": article_id,

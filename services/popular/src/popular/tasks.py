@@ -10,7 +10,7 @@ from servicekit.projections import Change, configured_projection, is_read, live_
 from servicekit.projections.comparing import Comparison, OwnerEndpoint
 from servicekit.rest.neighbours import Neighbours
 
-from popular import projection
+from popular import daily, projection
 from popular.documents import Document
 from popular.selectors import today
 from popular.upkeep.comparison import Rules
@@ -30,7 +30,7 @@ def compare() -> None:
     store = live_store()
     # Tells whether the consumer has caught up with Kafka, so that mere lag is not taken for a difference.
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)
-    rules = Rules(projection.board_zone(), today, partial(fetch_writers, Neighbours(1, as_service=True)))
+    rules = Rules(daily.board_zone(), today, partial(fetch_writers, Neighbours(1, as_service=True)))
     Comparison(store, projection.ARTICLE, rules, owners, log_is_read).run()
 
 

@@ -12,8 +12,9 @@ from zoneinfo import ZoneInfo
 from servicekit.projections import Change
 from servicekit.projections.comparing import OwnerResponses
 
-from popular import people, projection
-from popular.documents import CountedPart, DailyCount, Document, Total, current_of, days_of, newest, with_days
+from popular import daily, projection
+from popular.documents import CountedPart, DailyCount, Document, Total, current_of, is_shown
+from popular.upkeep import recounting
 
 # Takes an article's id and its thread's version, like `threads.fetch_writers`.
 _FetchWriters = Callable[[str, int], dict[str, str] | None]
@@ -39,8 +40,8 @@ class Rules:
             expected = projection.take_content(counts, article, self._zone, deleted=False)
             expected = self._with_count(expected, "likes", article["like_version"], article["like_count"])
             if (liked := article.get("liked_by_writer")) is not None:  # An older article service does not say.
-                expected = people.with_like(expected, article["writer_id"], article["like_version"], liked=liked)
-        elif projection.is_shown(stored):
+                expected = recounting.with_like(expected, article["writer_id"], article["like_version"], liked=liked)
+        elif is_shown(stored):
             # The document still shows a deleted article. Mark it deleted, with the lowest version that the deletion can have.
             content = stored["content"].copy()
             content.pop("title", None)
@@ -56,18 +57,18 @@ class Rules:
             return stored
         if article is not None and not comments.get("withheld"):
             expected = self._with_writers(expected, stored, comments)
-        return people.recounted(expected)
+        return recounting.recounted(expected)
 
     def _with_writers(self, expected: Document, stored: Document, thread: dict[str, Any]) -> Document:
         """Correct who has commented. The comments are fetched only if their number or version shows that an event is missing."""
         version = thread["comment_version"]
         stored_total = current_of(stored)["totals"].get("comments", Total(version=0, count=0))
-        is_complete = stored_total["version"] == version and len(people.comment_writers(stored)) == thread["comment_count"]
+        is_complete = stored_total["version"] == version and len(recounting.comment_writers(stored)) == thread["comment_count"]
         if is_complete or self._fetch_writers is None or self._fetches_left == 0:
             return expected
         self._fetches_left -= 1
         writers = self._fetch_writers(thread["article_id"], version)
-        return expected if writers is None else people.with_comments(expected, writers, version)
+        return expected if writers is None else recounting.with_comments(expected, writers, version)
 
     def _with_count(self, document: Document, part: CountedPart, version: int, count: int) -> Document:
         """Return the document with the current count, also stored under the day that has this version, or else under today."""
@@ -75,12 +76,12 @@ class Rules:
         current["totals"] = {name: total for name, total in current["totals"].items() if name != part}
         if version > 0:
             current["totals"][part] = Total(version=version, count=count)
-        days = days_of(document, part)
+        days = daily.days_of(document, part)
         day = next((day for day in days if DailyCount(*days[day]).version == version), self._today().isoformat())
         older_days = {day: days[day] for day in days if DailyCount(*days[day]).version < version}
-        expected = with_days({**document, "current": current}, part, older_days)
+        expected = daily.with_days({**document, "current": current}, part, older_days)
         # `take_count` ignores days after the day of creation, so a count that has changed since then is not compared.
-        return projection.take_count(expected, part, date.fromisoformat(day), version, count)
+        return daily.take_count(expected, part, date.fromisoformat(day), version, count)
 
     def version(self, part: Any) -> int:
         """Return a number that grows with each event that changes this part of a document."""
@@ -91,7 +92,7 @@ class Rules:
         if "totals" in part:  # The present counts.
             return sum(int(total["version"]) for total in part["totals"].values())
         if all(isinstance(value, list) for value in part.values()):  # A count by day.
-            return newest(part).version
+            return daily.newest(part).version
         return 0  # The entries need no version, because their events also change the present counts.
 
     def is_known(self, document: Document | None) -> bool:
@@ -106,5 +107,5 @@ class Rules:
         """Return the document together with its scores in the rankings."""
         # An event may overtake the repair of one of these two parts, and they must agree all the same.
         if "entries" in document and "current" in document:
-            document = people.recounted(document)
+            document = recounting.recounted(document)
         return projection.change(document)

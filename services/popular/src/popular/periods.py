@@ -1,0 +1,57 @@
+"""The ranking of a period: the articles created in the last 24 hours, 7 days or 30 days, by their present counts.
+
+Likes and comments count different people other than the author; `people` keeps track of who they are.
+A score does not depend on the clock. There is a sorted set for each day of creation, and a read merges those of its period.
+"""
+
+from datetime import UTC, datetime, timedelta
+
+from popular import scoring
+from popular.documents import CountedPart, Document, Total, current_of, is_shown
+
+
+def index(created_at: datetime) -> str:
+    """Return the name of the sorted set with the scores of the articles created on the same day in UTC."""
+    return f"current:{created_at.astimezone(UTC).date()}"
+
+
+def indexes(start: datetime, end: datetime) -> tuple[str, ...]:
+    """Return the sorted sets of the period between two times in UTC. The first one also has articles from before `start`."""
+    day_count = (end.date() - start.date()).days + 1
+    return tuple(index(start + timedelta(days=days)) for days in range(day_count))
+
+
+def is_ranked(document: Document) -> bool:
+    return is_shown(document) and "imported" not in document["content"]
+
+
+def is_listed(document: Document, start: datetime) -> bool:
+    """Whether the article belongs in the list of the period that began at `start`."""
+    if not is_ranked(document):
+        return False
+    created_at = document["content"].get("created_at")
+    return created_at is not None and datetime.fromisoformat(created_at) >= start
+
+
+def counts(document: Document) -> tuple[int, ...]:
+    """Return the present counts, in the order of `scoring.COUNTS`."""
+    current = current_of(document)
+    by_name = totals(document)
+    by_name["likes"] = max(0, by_name.get("likes", 0) - int(current["author_liked"]))
+    by_name["comments"] = max(0, current["commenters"] - int(current["author_commented"]))
+    return tuple(by_name.get(ranked.name, 0) for ranked in scoring.COUNTS)
+
+
+def totals(document: Document) -> dict[CountedPart, int]:
+    """Return the present totals as they were published, with repeats and the author's own. One without an event is missing."""
+    return {part: total["count"] for part, total in current_of(document)["totals"].items()}
+
+
+def take_total(document: Document, part: CountedPart, version: int, count: int) -> Document:
+    """Store a present total, unless a newer one is stored."""
+    current = current_of(document)
+    stored = current["totals"].get(part)
+    if stored is not None and version <= stored["version"]:
+        return document
+    new_totals = {**current["totals"], part: Total(version=version, count=count)}
+    return {**document, "current": {**current, "totals": new_totals}}
