@@ -86,12 +86,14 @@ def generate(
 
 
 def _views(article_id: str, written_at: datetime, now: datetime, total: int, rng: random.Random) -> list[Record]:
-    """Return the view counts at the end of the article's first day, and now."""
+    """Return the view counts at the end of the article's first day, and now. One of the views is the author's."""
     midnight = written_at.replace(hour=23, minute=59, second=59, microsecond=0)
     first_day = int(total * rng.uniform(*FIRST_DAY_SHARE))
     counts = [(first_day, midnight), (total, now)] if midnight < now else [(total, now)]
     return [
-        {"article_id": article_id, "view_count": count, "counted_at": time.isoformat()} for count, time in counts if count > 0
+        {"article_id": article_id, "view_count": count, "viewer_count": count - 1, "counted_at": time.isoformat()}
+        for count, time in counts
+        if count > 0
     ]
 
 

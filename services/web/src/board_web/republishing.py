@@ -64,6 +64,9 @@ class ViewCounts(Table):
             in_row = Count(views.first_day_at, views.first_day_version, views.first_day_count) if views.first_day_at else None
             if first_day := in_log.first(article_types.VIEWS, in_row):  # From the log or the row; None if it is too old.
                 first_day_views = Views(views.article_id, first_day.number, first_day.version)
+                # This event may have the current version, and then a consumer ignores the next one.
+                if views.viewer_count is not None:
+                    first_day_views.viewer_count = min(views.viewer_count, first_day.number)
                 yield Restated(counting_events.viewed(first_day_views), first_day.time)
             if views.view_version:  # Version 0 has no views to publish.
                 yield Restated(counting_events.viewed(views))

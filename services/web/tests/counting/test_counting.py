@@ -221,6 +221,7 @@ def test_imported_views_keep_their_times(database: Any, monkeypatch: pytest.Monk
 
     run()
     assert counts() == {ARTICLE: (31, 2)}
+    assert all("viewer_count" not in data for data in published())
     times = [json.loads(bytes(row.value))["time"] for row in OutboxEvent.objects.order_by("id")]
     assert times == ["2026-01-02T14:59:59.000Z", "2026-01-05T00:00:00.000Z"]
     assert [data["view_count"] for data in published()] == [20, 31]

@@ -16,7 +16,13 @@ class ViewsInput(serializers.Serializer[Any]):
 
     article_id = IdField()
     view_count = serializers.IntegerField(min_value=1)
+    viewer_count = serializers.IntegerField(min_value=0, default=None)  # The different people other than the author, if known.
     counted_at = serializers.DateTimeField()
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        if (attrs["viewer_count"] or 0) > attrs["view_count"]:
+            raise serializers.ValidationError({"viewer_count": f"it must not exceed view_count, which is {attrs['view_count']}"})
+        return attrs
 
 
 def views_import(records: Iterable[dict[str, Any]]) -> int:
@@ -32,6 +38,7 @@ def views_import(records: Iterable[dict[str, Any]]) -> int:
             fields = serializer.run_validation(record)
             views = counted.setdefault(fields["article_id"], Views(article_id=fields["article_id"]))
             views.change(fields["view_count"], fields["counted_at"])  # Sets the total, and increments the version.
+            views.viewer_count = fields["viewer_count"]
             new_events.append((events.viewed(views), fields["counted_at"]))
         publish_all(new_events)
         Views.objects.bulk_create(counted.values())

@@ -17,6 +17,9 @@ class Views(models.Model):
     first_day_count = models.PositiveBigIntegerField(default=0, db_default=0)
     first_day_version = models.PositiveBigIntegerField(default=0, db_default=0)
     first_day_at = models.DateTimeField(null=True)
+    # How many different people other than the author have opened the post. It is null unless they were counted from the first
+    # view on, and then stays null: a count that began later would lack the earlier viewers.
+    viewer_count = models.PositiveBigIntegerField(null=True)
 
     class Meta:
         db_table = "article_views"

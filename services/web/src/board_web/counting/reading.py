@@ -5,10 +5,11 @@ import queue
 import re
 import threading
 import time
+from typing import NamedTuple
 
 from django.http import HttpRequest
 from django.utils.crypto import salted_hmac
-from redis import RedisError
+from redis import Redis, RedisError
 
 from board_web.counting import valkey
 from board_web.networks import network_of
@@ -25,22 +26,32 @@ _PHONE_MODEL = re.compile(
 )
 
 
+class _View(NamedTuple):
+    article_id: int
+    reader: str
+    network: str | None  # Only a guest has one.
+    is_by_author: bool
+
+
 class Readers:
     """A queue of views, and the thread that sends them to Valkey. The first view starts the thread."""
 
     def __init__(self) -> None:
-        self._queue: queue.Queue[tuple[int, str, str | None]] = queue.Queue(QUEUE_MAX)
+        self._queue: queue.Queue[_View] = queue.Queue(QUEUE_MAX)
         self._lock = threading.Lock()
         self._thread: threading.Thread | None = None
         self._warn_at = 0.0
 
-    def reads(self, request: HttpRequest, article_id: int) -> None:
+    def reads(self, request: HttpRequest, article_id: int, writer_id: str | None = None) -> None:
         """Count this request as a view of the post, unless it comes from a bot, a prefetch or the page's own script."""
         if request.headers.get("Sec-Fetch-Dest") != "empty":  # Browsers send this for fetch() calls.
-            self.count(request, article_id)
+            self.count(request, article_id, writer_id)
 
-    def count(self, request: HttpRequest, article_id: int) -> None:
-        """Count a view by this request's sender, unless it comes from a bot or a prefetch."""
+    def count(self, request: HttpRequest, article_id: int, writer_id: str | None = None) -> None:
+        """Count a view by this request's sender, unless it comes from a bot or a prefetch.
+
+        `writer_id` is the post's author, who adds views but is no viewer. A guest's request does not need it.
+        """
         headers = request.headers
         if _is_bot(headers.get("User-Agent", "")) or "prefetch" in headers.get("Sec-Purpose", ""):
             return
@@ -48,8 +59,9 @@ class Readers:
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name="readers", daemon=True)
                 self._thread.start()
+        is_by_author = str(getattr(request.user, "id", "")) == writer_id
         try:
-            self._queue.put_nowait((article_id, reader_of(request), _guest_network(request)))
+            self._queue.put_nowait(_View(article_id, reader_of(request), _guest_network(request), is_by_author))
         except queue.Full:
             self._warn_of_overflow()
 
@@ -61,12 +73,21 @@ class Readers:
     def _run(self) -> None:
         client = valkey.connect()
         while True:
-            article_id, reader, network = self._queue.get()
+            view = self._queue.get()
             try:
-                valkey.see(client, article_id, reader, network)  # Counts the view, unless this reader was counted recently.
+                _send(client, view)
             except RedisError as error:
                 log.warning("views are not counted: %s", error)
                 time.sleep(BACKOFF_SECONDS)
+
+
+def _send(client: Redis, view: _View) -> None:
+    """Valkey gets hashes that differ from post to post, so that its keys and files do not show what one person has read."""
+    reader = _anonymous(f"{view.article_id} {view.reader}")
+    network = _anonymous(f"{view.article_id} {view.network}") if view.network else None
+    person = view.network or view.reader  # The guests of one network are one person.
+    viewer = None if view.is_by_author else _anonymous(f"{view.article_id} viewer {person}")
+    valkey.see(client, view.article_id, reader, network, viewer)
 
 
 def _is_bot(user_agent: str) -> bool:

@@ -8,12 +8,15 @@ forget that it was taken. The functions raise RedisError if Valkey fails.
 import json
 import uuid
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import Any
 
 from django.conf import settings
 from redis import Redis
 from servicekit.outbox import idling
 from servicekit.runtime.valkey import client_for
+
+from board_web.counting import viewers
 
 TIMEOUT_SECONDS = 1.0
 SEEN_SECONDS = 600  # A reader who returns within this time is not counted again.
@@ -23,10 +26,12 @@ _NETWORK_SECONDS = 3600
 _NETWORK_VIEWS_MAX = _NETWORK_SECONDS // SEEN_SECONDS
 BATCH_ARTICLES = 500
 
-# A batch is a hash of post id -> views, plus the field `id`. A full batch moves to a list, as JSON.
+# A batch is a hash of post id -> views, plus the field `id`. A full batch moves to a list, as JSON. Its new viewers are in a
+# second hash, _NEW_VIEWERS plus the batch's id. The worker of an earlier release does not delete that one, so it expires.
 # KEYS: the reader's marker, _NEW, _FULL and, for a guest, the network's counter. ARGV: the marker's lifetime, the post id, an id
 # for a new batch, the batch size, the channel that wakes the worker, and the limit and the lifetime of the network's counter.
-_SEE = """
+# Then come _NEW_VIEWERS, that hash's lifetime, and the arguments of `add_viewer` if there is a viewer.
+_SEE = f"""{viewers.ADD_VIEWER}
 if KEYS[4] and tonumber(redis.call('GET', KEYS[4]) or 0) >= tonumber(ARGV[6]) then return end
 if not redis.call('SET', KEYS[1], '', 'NX', 'EX', ARGV[1]) then return end
 if KEYS[4] and redis.call('INCR', KEYS[4]) == 1 then redis.call('EXPIRE', KEYS[4], ARGV[7]) end
@@ -36,6 +41,12 @@ if redis.call('HLEN', KEYS[2]) > tonumber(ARGV[4]) and redis.call('HEXISTS', KEY
 end
 if redis.call('HSETNX', KEYS[2], 'id', ARGV[3]) == 1 then redis.call('PUBLISH', ARGV[5], '') end
 redis.call('HINCRBY', KEYS[2], ARGV[2], 1)
+local added = ARGV[10] and add_viewer(unpack(ARGV, 10)) or 0
+if added > 0 then
+  local new_viewers = ARGV[8] .. redis.call('HGET', KEYS[2], 'id')
+  redis.call('HINCRBY', new_viewers, ARGV[2], added)
+  redis.call('EXPIRE', new_viewers, ARGV[9])
+end
 """
 # Unless _BATCH exists, moves the oldest full batch there, or else _NEW. Returns _BATCH.
 # KEYS: _NEW, _BATCH, _FULL. ARGV: an id, used only if the batch has none because an earlier release has left it.
@@ -55,32 +66,38 @@ end
 return redis.call('HGETALL', KEYS[2])
 """
 _DROP = """
-if redis.call('HGET', KEYS[1], 'id') == ARGV[1] then redis.call('DEL', KEYS[1]) end
+if redis.call('HGET', KEYS[1], 'id') == ARGV[1] then redis.call('DEL', KEYS[1], KEYS[2]) end
 """
 # The keys of the batch that is being filled, the list of full batches, and the batch that is being written.
 _NEW, _FULL, _BATCH = "board_web:views:new", "board_web:views:full", "board_web:views:batch"
+_NEW_VIEWERS = "board_web:views:viewers:"
 UPDATES_CHANNEL = "board_web:news"  # The pub/sub channel that sends new totals to the pages that are open in browsers.
 
 
 @dataclass(frozen=True)
 class Batch:
-    """`views` maps post ids to their numbers of new views."""
+    """`views` maps post ids to their numbers of new views, and `viewers` to those of new viewers, if they have any."""
 
     id: uuid.UUID
     views: dict[int, int]
+    viewers: dict[int, int] = field(default_factory=dict)
 
 
 def connect() -> Redis:
     return client_for(settings.VALKEY_URL, TIMEOUT_SECONDS, decode_responses=True)
 
 
-def see(client: Redis, article_id: int, reader: str, network: str | None = None) -> None:
-    """Count a view, unless this reader was counted within SEEN_SECONDS, or a guest's `network` has reached its limit."""
+def see(client: Redis, article_id: int, reader: str, network: str | None = None, viewer: str | None = None) -> None:
+    """Count a view, unless this reader was counted within SEEN_SECONDS, or a guest's `network` has reached its limit.
+
+    `viewer` is a hash of the person in hexadecimal, or None for the post's author. They count as a viewer if they are new.
+    """
     keys = [f"board_web:seen:{article_id}:{reader}", _NEW, _FULL]
     if network is not None:
         keys.append(f"board_web:seen:{article_id}:network:{network}")
     arguments = (SEEN_SECONDS, article_id, uuid.uuid4(), BATCH_ARTICLES, idling.channel(), _NETWORK_VIEWS_MAX, _NETWORK_SECONDS)
-    client.eval(_SEE, len(keys), *keys, *map(str, arguments))
+    of_viewers = (_NEW_VIEWERS, int(viewers.COUNTED_FOR.total_seconds()), *viewers.arguments(article_id, viewer))
+    client.eval(_SEE, len(keys), *keys, *map(str, arguments + of_viewers))
 
 
 def take(client: Redis) -> Batch | None:
@@ -91,12 +108,18 @@ def take(client: Redis) -> Batch | None:
     if not fields:
         return None
     batch_id = uuid.UUID(fields.pop("id"))
-    return Batch(batch_id, {int(article_id): int(count) for article_id, count in fields.items()})
+    new_viewers = client.hgetall(f"{_NEW_VIEWERS}{batch_id}")  # Nothing is added to a batch once it is taken.
+    assert isinstance(new_viewers, dict)
+    return Batch(batch_id, _counts(fields), _counts(new_viewers))
+
+
+def _counts(fields: Mapping[Any, Any]) -> dict[int, int]:
+    return {int(article_id): int(count) for article_id, count in fields.items()}
 
 
 def drop(client: Redis, batch: Batch) -> None:
     """Delete a batch that has been written to the database."""
-    client.eval(_DROP, 1, _BATCH, str(batch.id))
+    client.eval(_DROP, 2, _BATCH, f"{_NEW_VIEWERS}{batch.id}", str(batch.id))
 
 
 def publish_counts(client: Redis, sums: Mapping[int, int]) -> None:

@@ -79,7 +79,7 @@ class ViewsView(ReaderView):
         """
         article = board.article(article_id, user=reader_of(request._request))
         if not article.get("hidden_reason"):
-            readers.count(request, article_id)
+            readers.count(request, article_id, article["writer_id"])
         return Response(_view_count(article_id), HTTPStatus.ACCEPTED)
 
 

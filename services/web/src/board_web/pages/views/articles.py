@@ -56,7 +56,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     cache = SharedThread(request, user, article_id, cursor, from_read_view=True)
     article, comments = _read(cache, article_id, cursor, user, own_writes)
     if not article.get("hidden_reason"):
-        readers.reads(request, article_id)  # Counts the view.
+        readers.reads(request, article_id, article["writer_id"])  # Counts the view.
     if cursor and comments is not None and not comments["items"]:
         # The comments of this page have been deleted, so go to the thread's last comment.
         return see_other(reverse("pages:latest-comment", args=[article_id]))
