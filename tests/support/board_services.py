@@ -175,6 +175,7 @@ class BoardServices:
             "moderation_version": 0,
             "poll": None,
             "has_poll": bool(given.get("poll")),
+            "is_emptied": False,
         } | given
         self.now.articles[article["id"]] = article
         return article
@@ -471,7 +472,7 @@ class BoardServices:
         if asked.method == "PATCH":
             if asked.body.get("version", article["version"]) != article["version"]:
                 raise Refusal(409, "conflict", current=article)
-            article |= asked.body | {"version": article["version"] + 1}
+            article |= asked.body | {"version": article["version"] + 1, "is_emptied": False}
             article["edited_by_staff"] = str(asked.caller.id) != article["writer_id"]
             article["modified_at"] = format_time(datetime.now(UTC))
         if asked.method == "DELETE":
@@ -509,6 +510,7 @@ class BoardServices:
         if keep == "if_commented" and writer_ids <= {user_id} and "comment" not in self.down:
             self.now.deleted.add(self.now.articles.pop(article["id"])["id"])
         article |= dict.fromkeys(POST_TEXTS, "") | {"title": "[deleted]", "pinned": False, "version": article["version"] + 1}
+        article["is_emptied"] = True
 
     def _once(self, asked: Question, make: Callable[[], Json]) -> Json:
         if asked.key is None:

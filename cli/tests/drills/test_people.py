@@ -22,13 +22,14 @@ class FakeBoard:
     def __init__(self, clock: list[float]) -> None:
         self.writers = {"14": "7", "13": "5", "12": "8", "11": "7"}
         self.errors: dict[str, Iterator[Exception]] = {}  # What the deletions of a post raise, or with the key "list" the lists.
-        self.title = people.TITLE
+        self.is_emptied = False
         self._clock = clock
 
     def pages(self, service: str, path: str, *, board_id: str) -> list[dict[str, str]]:
         assert (service, path, board_id) == ("article", "articles", "9")
         self._fail("list")
-        return [{"id": article_id, "writer_id": writer_id, "title": self.title} for article_id, writer_id in self.writers.items()]
+        fields = {"title": people.TITLE, "is_emptied": self.is_emptied}
+        return [{"id": article_id, "writer_id": writer_id, **fields} for article_id, writer_id in self.writers.items()]
 
     def delete_article(self, article_id: str, writer_id: str) -> None:
         self._clock.append(1.0)
@@ -70,7 +71,7 @@ def test_slow_cleanup_goes_on_to_the_end_and_shows_what_is_left(users: People, b
 
 
 def test_emptied_posts_are_not_deleted_again(users: People, board: FakeBoard) -> None:
-    board.title = "[deleted]"
+    board.is_emptied = True
     assert (users.delete_posts(), users.remaining) == (0, 0)
 
 

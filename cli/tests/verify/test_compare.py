@@ -176,5 +176,5 @@ def test_like_stays_uncertain_after_an_earlier_write_without_a_response() -> Non
 
 def test_a_deletion_that_only_emptied_its_article_is_no_difference() -> None:
     board = FakeBoard()
-    board.articles["1"]["title"] = board.views["1"]["title"] = "[deleted]"
+    board.articles["1"]["is_emptied"] = board.views["1"]["is_emptied"] = True
     assert differences_of(board, [Entry("delete", "1")]) == []

@@ -69,7 +69,7 @@ def test_created_article_is_returned_with_all_its_fields(client: Client) -> None
     created = create(client)
     assert set(created) >= {
         *(*GIVEN, "id", "writer_id", "created_at", "modified_at", "version", "like_count", "like_version", "hidden_reason"),
-        *("locked", "pinned", "moderation_version", "has_poll", "poll", "vote_version"),
+        *("locked", "pinned", "moderation_version", "has_poll", "poll", "vote_version", "is_emptied"),
     }
     assert {name: created[name] for name in GIVEN} == GIVEN
     assert created["writer_id"] == str(WRITER)

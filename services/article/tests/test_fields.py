@@ -33,7 +33,7 @@ TEXTS = {name: f"the {name}" for name in POST_TEXTS}
 # The author does not choose these, or they say which post it is. They stay in an emptied post, and an import need not copy them.
 SET_BY_THE_BOARD = {
     *("id", "board_id", "writer_id", "created_at", "modified_at", "version", "hidden_reason", "edited_by_staff"),
-    *("locked", "pinned", "Like"),
+    *("locked", "pinned", "is_emptied", "Like"),
     *(field.name for field in Article._meta.fields if field.name.endswith(("_count", "_version"))),
 }
 # Tests of their own show what erasure and export do with these (test_polls.py, test_exporting.py).

@@ -203,3 +203,11 @@ def test_title_of_a_blocked_writers_post_is_left_out(board: Any) -> None:
             board.call_api(MINJI, "get", f"mutes/{post}"),
         ]
         assert [(item["title"], item["article_blocked"]) for item in found] == [(title, bool(blocked))] * 3
+
+
+def test_only_the_event_says_that_a_post_is_emptied(board: Any) -> None:
+    post = board.post(MINJI)
+    board.comment(JUN, post)
+    for changes in ({}, {"is_emptied": True}, {}):
+        board.edit_post(post, title="[deleted]", content="", **changes)
+        assert [line["article_emptied"] for line in board.lines(MINJI)] == [bool(changes)]

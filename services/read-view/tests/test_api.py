@@ -59,6 +59,7 @@ def test_article_response_has_its_counts_and_source_headers(web: Client, feed, n
         "moderation_version": 0,
         "has_poll": False,
         "edited_by_staff": False,
+        "is_emptied": False,
         "like_count": 1,
         "like_version": 1,
         "comment_count": 1,

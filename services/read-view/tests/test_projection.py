@@ -113,6 +113,7 @@ def test_summary_has_the_latest_value_of_every_field(history: History) -> None:
             "moderation_version": history.moderation_version,
             "has_poll": False,
             "edited_by_staff": False,
+            "is_emptied": False,
             "like_count": history.like_count,
             "like_version": history.like_version,
             "comment_count": history.comment_count,

@@ -151,4 +151,4 @@ class Board:
 
 def is_emptied(article: Json) -> bool:
     """Return whether its author has deleted the article's text, while its comments stay."""
-    return bool(article["title"] == "[deleted]")
+    return bool(article.get("is_emptied"))

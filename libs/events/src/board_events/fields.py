@@ -43,6 +43,7 @@ class PostSummary(PostHeadings, PostAttributes):
     created_at: str
     modified_at: str
     edited_by_staff: bool
+    is_emptied: bool
     version: int
     like_count: int
     like_version: int

@@ -44,6 +44,8 @@ def _written(article: Article, reading: str) -> types.Written:
     }
     if article.edited_by_staff:
         data["edited_by_staff"] = True
+    if article.is_emptied:
+        data["is_emptied"] = True
     if article.has_poll:
         data["has_poll"] = True
         data["poll_text"] = poll_text(article.poll)

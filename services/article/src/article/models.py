@@ -18,6 +18,7 @@ SLUG_MAX = 50
 BOARD_NAME_MAX = 50
 LAST = 2**31 - 1  # The position of a board that nobody has moved. Such boards follow the others, the oldest first.
 SITE_ID = 1
+EMPTY_TITLE = "[deleted]"  # The title of an emptied article. The schema of the events does not allow an empty one.
 
 
 class Site(models.Model):
@@ -61,6 +62,7 @@ class Article(models.Model):
     created_at = models.DateTimeField()
     modified_at = models.DateTimeField()
     edited_by_staff = models.BooleanField(default=False, db_default=False)  # Whether the last edit was not by its author.
+    is_emptied = models.BooleanField(default=False, db_default=False)  # Whether its author has deleted its texts, or has left.
     version = models.PositiveBigIntegerField(default=1)
     like_count = models.PositiveBigIntegerField(default=0)
     like_version = models.PositiveBigIntegerField(default=0)
@@ -80,6 +82,12 @@ class Article(models.Model):
             models.Index(fields=["board", "-id"], condition=models.Q(pinned=True), name="article_pinned"),
             models.Index(fields=["-like_count", "-id"], name="article_liked"),
             models.Index(fields=["board", "-like_count", "-id"], name="article_board_liked"),
+        ]
+        # During a rolling upgrade, a process of an earlier release could write a new text without clearing the flag.
+        constraints = [  # noqa: RUF012
+            models.CheckConstraint(
+                condition=models.Q(is_emptied=False) | models.Q(title=EMPTY_TITLE, content=""), name="emptied_has_no_text"
+            )
         ]
 
     @property

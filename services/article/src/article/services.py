@@ -31,10 +31,8 @@ from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
 
 from article import audiences, events, polls
-from article.models import Article, Board, Like, Tombstone
+from article.models import EMPTY_TITLE, Article, Board, Like, Tombstone
 from article.selectors import article_find
-
-EMPTY_TITLE = "[deleted]"  # The title of an emptied article. The schema of the events does not allow an empty one.
 
 
 class VersionChanged(Exception):
@@ -167,6 +165,7 @@ def article_update(
         for name, value in changes.items():
             setattr(article, name, value)
         article.edited_by_staff = is_correction
+        article.is_emptied = False
         article.version += 1
         article.modified_at = now()
         article.save()
@@ -181,7 +180,7 @@ def _require_editable(article: Article, by: Caller) -> None:
     audiences.require_readable(article, by)
     if article.writer_id != by.id and not by.is_staff:
         raise PermissionDenied("only its author and staff may change an article")
-    if article.writer_id != by.id and _has_values(article, _empty_values()):
+    if article.writer_id != by.id and article.is_emptied:
         raise PermissionDenied("staff may not change an article that its author has emptied")
 
 
@@ -190,7 +189,7 @@ def _require_current(article: Article, version: int | None, if_match: str | None
     etags.require_match(if_match, article)
     if version is not None and article.version != version:
         raise VersionChanged(article)
-    if version is None and if_match in (None, "*") and _has_values(article, _empty_values()):
+    if version is None and if_match in (None, "*") and article.is_emptied:
         raise FieldConflict("version", f"its text was deleted; to write a new one, send version {article.version}", "deleted")
 
 
@@ -234,13 +233,13 @@ def article_empty(*, article_id: int, by: Caller, if_match: str | None = None) -
         if article.writer_id != by.id:
             audiences.require_readable(article, by)  # NotFound comes first, so that a private article stays secret.
             raise PermissionDenied("only its author may empty an article")
-        empty_values = _empty_values()
         # Stop if it is empty already. Deleting an account repeats this call, which must not undo a pin that staff set since.
-        if _has_values(article, empty_values):
+        if article.is_emptied:
             return
         etags.require_match(if_match, article)
-        for name, value in empty_values.items():
+        for name, value in _empty_values().items():
             setattr(article, name, value)
+        article.is_emptied = True
         article.modified_at = now()
         article.version += 1
         publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
@@ -261,11 +260,7 @@ def _empty_values() -> dict[str, Any]:
 
 def emptied_filter() -> Q:
     """Return the condition that selects emptied articles in a query."""
-    condition = Q()
-    for name, value in _empty_values().items():
-        # For a JSONField, a comparison with None would mean JSON's null.
-        condition &= Q((f"{name}__isnull", True)) if value is None else Q((name, value))
-    return condition
+    return Q(is_emptied=True)
 
 
 def like_set(*, article_id: int, user_id: int, liked: bool, by: Caller | None = None) -> Article:

@@ -35,10 +35,10 @@ def _update_titles(items: list[Item], articles: States) -> None:
     for item in items:
         article = articles.get(item["article_id"])
         if article is None:
-            item.update(title="", excerpt="", article_shown=False)
+            item.update(title="", excerpt="", article_shown=False, article_emptied=False)
             _mark_as_gone(item)
         elif item["title"]:
-            item["title"] = article["title"]
+            item.update(title=article["title"], article_emptied=article.get("is_emptied", False))
 
 
 def _update_excerpts(items: list[Item], comments: States) -> None:

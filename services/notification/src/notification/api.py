@@ -41,6 +41,7 @@ class ArticleOutput(serializers.Serializer[Any]):
     )
     article_shown = serializers.BooleanField(help_text="False if the article is deleted or hidden.")
     article_blocked = serializers.BooleanField(help_text="Whether the caller has blocked the writer of the article.")
+    article_emptied = serializers.BooleanField(help_text="Whether its writer has deleted it or left, while its comments stay.")
     muted = serializers.BooleanField(help_text="Whether the caller has muted the article.")
     may_be_stale = may_be_stale_field()
 
@@ -154,6 +155,7 @@ def _article_fields(article_id: int | None, article: Text | None, blocked_ids: s
     title, is_shown = (article.excerpt, article.is_shown) if article is not None else ("", False)
     is_blocked = article is not None and article.writer_id in blocked_ids
     state = {"article_shown": is_shown, "article_blocked": is_blocked, "muted": is_muted}
+    state["article_emptied"] = article is not None and article.is_emptied
     return {"article_id": article_id, "title": "" if is_blocked else title, **state}
 
 
@@ -201,7 +203,7 @@ class OwnView(APIView):  # The base of the views that serve only the signed-in c
         readable_ids = scope_of(self.request).readable(item["article_id"] for item in items if item["article_id"])
         for item in items:
             if item["article_id"] not in readable_ids:
-                item.update(title="", excerpt="", article_shown=False, article_blocked=False)
+                item.update(title="", excerpt="", article_shown=False, article_blocked=False, article_emptied=False)
         is_delayed, may_be_stale = badges.is_delayed(), False
         if is_delayed or freshness.is_behind():
             stored_items = items

@@ -34,7 +34,8 @@ before_handlers.connect(locking.lock_for)  # Each transaction first locks the ar
 def article_written(event: Envelope[article.Written]) -> None:
     data = event.data
     origin = Origin(data["writer_id"], data["created_at"])
-    content = Content(data["content"], data["modified_at"], data["title"], data["board_id"], data.get("edited_by_staff", False))
+    edited_by_staff, is_emptied = data.get("edited_by_staff", False), data.get("is_emptied", False)
+    content = Content(data["content"], data["modified_at"], data["title"], data["board_id"], edited_by_staff, is_emptied)
     store_text(make_notifier(), event, origin, content)
 
 

@@ -92,6 +92,7 @@ class Text(models.Model):
     # The board on which an article was last shown. It is null for a comment, and in rows of release 0.12 or earlier.
     board_id = models.BigIntegerField(null=True)
     handed_over_at = models.DateTimeField(null=True)  # When an imported text was given to its present writer.
+    is_emptied = models.BooleanField(default=False, db_default=False)  # An article whose writer has deleted its texts.
 
     class Meta:
         db_table = "text"

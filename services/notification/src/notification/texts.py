@@ -35,6 +35,7 @@ class Content:
     title: str = ""
     board_id: str = ""
     edited_by_staff: bool = False
+    is_emptied: bool = False
 
 
 def text_key(event: Envelope) -> str:  # The key of the event's `Text`, such as "comment:17".
@@ -49,7 +50,7 @@ def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | Non
     key, version = text_key(event), event.aggregateversion or 0
     stored = next(iter(where(Text, '"key" = %s', key)), None)
     text = stored or Text(key=key, article_id=int(event.subject))
-    old_values = (text.version, text.is_shown, text.excerpt, text.board_id)
+    old_values = (text.version, text.is_shown, text.excerpt, text.board_id, text.is_emptied)
     was_shown = text.is_shown
     # The first event that names the writer is no move, because the article was in no board before.
     is_moved = text.writer_id is not None and content is not None and _is_move(text, event, content)
@@ -62,7 +63,7 @@ def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | Non
     if stored is None:
         _rows.insert(text)
     # Most republished texts are unchanged, and need no write.
-    elif reveals_writer or old_values != (text.version, text.is_shown, text.excerpt, text.board_id):
+    elif reveals_writer or old_values != (text.version, text.is_shown, text.excerpt, text.board_id, text.is_emptied):
         text.save()
     if stored is not None or text.is_comment or has_mentions:  # A new article without mentions concerns only followers.
         notifier.sync_notifications(text, is_new=stored is None, may_have_mentions=stored is not None or has_mentions)
@@ -128,6 +129,7 @@ def _update_content(text: Text, content: Content | None, notifier: Notifier, *, 
     text.is_shown = (kept if text.is_comment else content) is not None
     if content is not None and not text.is_comment:
         text.board_id = int(content.board_id)
+    text.is_emptied = content is not None and content.is_emptied
     text.excerpt = (kept.title or excerpt(kept.body)) if kept is not None else ""
     words = mentions.words_in(f"{kept.title}\n\n{kept.body}") if kept is not None else []
     stored = [] if is_new else where(Mention, "text_id = %s ORDER BY id", text.key)

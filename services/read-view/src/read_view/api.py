@@ -59,6 +59,7 @@ class SummaryOutput(serializers.Serializer[Any]):
     created_at = serializers.CharField()
     modified_at = serializers.CharField()
     edited_by_staff = serializers.BooleanField(help_text="Whether its last edit was by staff, and not by its author.")
+    is_emptied = serializers.BooleanField(help_text="Whether its author has deleted it or left, while its comments stay.")
     version = serializers.IntegerField()
     locked = serializers.BooleanField(help_text="Whether members can no longer comment, or edit it and its comments.")
     pinned = serializers.BooleanField()

@@ -27,6 +27,7 @@ class Content(Part, PostAttributes, total=False):
     created_at: str
     modified_at: str
     edited_by_staff: bool
+    is_emptied: bool
     has_poll: bool
     excerpt: str
     picture: str

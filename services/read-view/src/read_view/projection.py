@@ -24,7 +24,7 @@ from read_view.documents import Content, Counter, Document, Moderation, Part, Pa
 
 # The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
 # when you change the parts or the indexes, or add a handler; a new text or attribute of articles raises the sum by itself.
-SHAPE = 11 + len(OPTIONAL_POST_TEXTS) + len(POST_ATTRIBUTES)
+SHAPE = 12 + len(OPTIONAL_POST_TEXTS) + len(POST_ATTRIBUTES)
 ARTICLE, USER = "article", "user"
 # The names of some parts of a `Document`.
 TEXT: Final = "text"
@@ -85,7 +85,7 @@ def take_article(document: Document | None, article_id: str, article: Written | 
 def _content_fields(source: Mapping[str, Any]) -> dict[str, Any]:
     """Pick CONTENT_FIELDS and the attributes from an event, a response or a document. A missing optional text becomes empty."""
     fields = {name: source.get(name, "") if name in OPTIONAL_POST_TEXTS else source[name] for name in CONTENT_FIELDS}
-    flags = {name: source.get(name, False) for name in ("has_poll", "edited_by_staff")}
+    flags = {name: source.get(name, False) for name in ("has_poll", "edited_by_staff", "is_emptied")}
     return {**fields, **flags, **post_attributes(source)}
 
 

@@ -93,6 +93,7 @@ class EntryFields(serializers.Serializer[Any]):
 
 class HitOutput(EntryFields):
     article_writer_id = IdField()
+    is_emptied = serializers.BooleanField(help_text="Whether the article's author has deleted it or left, and its comments stay.")
     title = MarkedOutput(help_text="The article's title. It has no marks if the hit is a comment.")
     excerpt = MarkedOutput()
 
@@ -145,7 +146,7 @@ def _fields(entry: Entry) -> dict[str, Any]:
 
 def _hit(hit: selectors.Hit) -> dict[str, Any]:
     texts = {"title": hit.title._asdict(), "excerpt": hit.excerpt._asdict()}
-    return {**_fields(hit.entry), "article_writer_id": str(hit.article_writer_id), **texts}
+    return {**_fields(hit.entry), "article_writer_id": str(hit.article_writer_id), "is_emptied": hit.is_emptied, **texts}
 
 
 def _cursor_text(cursor: Cursor) -> str:

@@ -32,6 +32,7 @@ def article_written(entries: Entries, event: Envelope[article.Written]) -> None:
         writer_id=int(data["writer_id"]),
         created_at=data["created_at"],
         poll_text=data.get("poll_text"),
+        is_emptied=data.get("is_emptied", False),
         **pick(data, POST_TEXTS),
     )
     replace_article(entries, before, after)

@@ -43,6 +43,7 @@ class Entry(NamedTuple):
     title: str | None = None
     content: str | None = None
     poll_text: str | None = None
+    is_emptied: bool = False
 
     def poll_lines(self) -> list[str]:
         """Return the question and the options of an article's poll. They are plain text."""
@@ -52,6 +53,14 @@ class Entry(NamedTuple):
         """Return the texts besides title and content that are not empty. They are plain text, and searched like the content."""
         names = OPTIONAL_POST_TEXTS if self.comment_id == ARTICLE else OPTIONAL_COMMENT_TEXTS
         return [value for name in names if (value := getattr(self, name))]
+
+
+class Heading(NamedTuple):
+    """What a result shows of its article, also if the result is a comment."""
+
+    title: str
+    writer_id: int
+    is_emptied: bool
 
 
 _COLUMNS = ", ".join(Entry._fields)
@@ -141,10 +150,10 @@ class Entries:
         columns = f"place, coalesce(title, ''), coalesce(substr(content, 1, {length:d}), '')"
         return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({plain_sql.places(places)})", places)  # noqa: S608 - fixed names and a number
 
-    def headings(self, article_ids: Sequence[int]) -> dict[int, tuple[str, int]]:
+    def headings(self, article_ids: Sequence[int]) -> dict[int, Heading]:
         condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({plain_sql.places(article_ids)})"
-        rows = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
-        return {article_id: (title, writer_id) for article_id, title, writer_id in rows}
+        rows = run(f"SELECT article_id, title, writer_id, is_emptied FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
+        return {article_id: Heading(title, writer_id, bool(is_emptied)) for article_id, title, writer_id, is_emptied in rows}
 
     def new_place(self, created_at: str) -> int:
         """Return the next free place in this millisecond, or in a later one if all its sequence numbers are taken."""

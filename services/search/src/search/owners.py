@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from board_events.fields import comment_texts, poll_text, post_texts
 from board_rules.reading.lag import current_articles, current_comments
 
-from search.entries import ARTICLE, Entry
+from search.entries import ARTICLE, Entry, Heading
 
-Headings = dict[int, tuple[str, int]]  # The title and the writer of each article, by its id.
+Headings = dict[int, Heading]  # By the article's id.
 
 
 def confirm(found: Sequence[Entry]) -> tuple[list[Entry], Headings]:
-    """Return the entries (indexed texts) that are unchanged and visible, and each article's current title and writer, by id.
+    """Return the entries (indexed texts) that are unchanged and visible, and each article's current heading, by id.
 
     Raises Unavailable if a service does not respond.
     """
@@ -33,7 +33,10 @@ def confirm_articles(found: Sequence[Entry]) -> tuple[list[Entry], Headings]:
             return False
         return post_texts(article) == post_texts(entry._asdict())
 
-    headings = {key: (article["title"], int(article["writer_id"])) for key, article in articles.items()}
+    headings = {
+        key: Heading(article["title"], int(article["writer_id"]), article.get("is_emptied", False))
+        for key, article in articles.items()
+    }
     return list(filter(is_unchanged, found)), headings
 
 

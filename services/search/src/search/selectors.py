@@ -36,12 +36,13 @@ BUILDING, BEHIND, CURRENT = STATES = ("building", "behind", "current")
 
 @dataclass(frozen=True)
 class Hit:
-    """One result. `title` and `article_writer_id` belong to the article, even if the hit is a comment."""
+    """One result. `title`, `article_writer_id` and `is_emptied` belong to the article, even if the hit is a comment."""
 
     entry: Entry
     article_writer_id: int
     title: Marked
     excerpt: Marked
+    is_emptied: bool = False
 
 
 @dataclass(frozen=True)
@@ -133,10 +134,10 @@ def _hits(entries: Sequence[Entry], headings: owners.Headings, phrases: Sequence
     marker, hits = Marker(phrases), []  # A `Marker` highlights the phrases in a text.
     for entry in entries:
         if entry.article_id in headings:  # Otherwise its article is deleted or hidden.
-            title, writer_id = headings[entry.article_id]
+            title, writer_id, is_emptied = headings[entry.article_id]
             # A comment has no title of its own, so the title of its article gets no highlights.
             marked_title = Marked(title, []) if entry.title is None else marker.whole(text.composed(title))
-            hits.append(Hit(entry, writer_id, marked_title, _excerpt(entry, marker)))
+            hits.append(Hit(entry, writer_id, marked_title, _excerpt(entry, marker), is_emptied))
     return hits
 
 
@@ -157,7 +158,7 @@ def _excerpt(entry: Entry, marker: Marker) -> Marked:
 
 
 def _readable(places: Sequence[int], freshness: Freshness, *, is_trusted: bool) -> tuple[list[Entry], owners.Headings, bool]:
-    """Return the entries that may be shown, the title and writer of their articles, and whether these may be stale."""
+    """Return the entries that may be shown, the headings of their articles, and whether these may be stale."""
     if not places:
         return [], {}, False
     entries = Entries(LIVE).at(places)

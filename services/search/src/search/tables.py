@@ -14,9 +14,9 @@ from django.db import connection
 from search.engines import STEP_PAGES, Engine, engine, run
 
 TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]  # Those of the group in consumers.py. The index stores a position in each.
-# The shape is the version of the index's format. Increase the 3 when you change the tables or the tokenization; a new optional
+# The shape is the version of the index's format. Increase the 4 when you change the tables or the tokenization; a new optional
 # text field increases SHAPE automatically. The worker empties an index of an older shape and reads the Kafka log again.
-SHAPE = 3 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
+SHAPE = 4 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
 # An index whose position table has no column `shape` has this one. Migration 0001 creates such an index.
 OLDEST_SHAPE = 1
 TEXTS = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))  # The columns with what people wrote. Articles and comments share them.
@@ -24,8 +24,8 @@ TEXTS = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))  # The columns with wha
 # so that reading the other columns does not load them.
 _ENTRY = f"""
     article_id bigint NOT NULL, comment_id bigint NOT NULL, version bigint NOT NULL, is_deleted boolean NOT NULL,
-    place bigint UNIQUE, board_id bigint, writer_id bigint, created_at text, {", ".join(f"{name} text" for name in TEXTS)},
-    poll_text text, PRIMARY KEY (article_id, comment_id)
+    is_emptied boolean NOT NULL DEFAULT FALSE, place bigint UNIQUE, board_id bigint, writer_id bigint, created_at text,
+    {", ".join(f"{name} text" for name in TEXTS)}, poll_text text, PRIMARY KEY (article_id, comment_id)
 """
 _POSITION = """
     topic text NOT NULL, number integer NOT NULL, topic_id text NOT NULL DEFAULT '',

@@ -236,6 +236,13 @@ def test_texts_of_a_deleted_account_are_blank_while_the_services_still_have_them
     Departure.objects.create(user_id=7, left_at=now())
     export(post(1, User(id=7), "secret", title="secret"), comment(1, User(id=7), "secret", article_id=1))
     assert len(export.lines()) == 2 and "secret" not in str(export.lines())
+    assert export.lines()[0]["emptied"] is True
+
+
+def test_a_line_says_whether_its_post_is_emptied_or_only_has_that_title(export: Export) -> None:
+    kim = member("Kim")
+    export(post(1, kim, "", title="[deleted]", is_emptied=True), post(2, kim, "", title="[deleted]"))
+    assert [line["emptied"] for line in export.lines()] == [True, False]
 
 
 def test_member_list_is_safe_in_a_spreadsheet(export: Export) -> None:

@@ -66,3 +66,23 @@ def test_board_with_more_readers_is_refused(monkeypatch, site: str, board: str, 
     require_no_more_readers("2", refused)
     with pytest.raises(CommandError, match=f"restrict it to {refused}"):
         require_no_more_readers("1", refused)
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"emptied": True}, True),
+        ({"emptied": False}, False),
+        ({}, True),
+        ({"text": "typed"}, False),
+        ({"verbatim": False}, False),
+    ],
+    ids=["emptied", "typed", "an earlier export", "with a text", "no export"],
+)
+def test_line_says_whether_its_post_is_emptied(tmp_path: Path, fields: dict[str, Any], expected: bool) -> None:
+    assert parse(tmp_path, **{"title": "[deleted]", "verbatim": True} | fields).is_emptied is expected
+
+
+def test_emptied_post_with_a_text_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(ValueError, match=r"emptied.*allows no text"):
+        parse(tmp_path, title="[deleted]", verbatim=True, emptied=True, text="still here")

@@ -38,7 +38,7 @@ def test_the_forms_have_every_text() -> None:
 
 
 def test_the_export_has_every_field_or_leaves_it_out_on_purpose() -> None:
-    left_out = {"writer_id", "version", "locked", "pinned", "has_poll"}
+    left_out = {"writer_id", "version", "locked", "pinned", "has_poll", "is_emptied"}
     # An added count and its version are not the member's data.
     left_out |= {name for name in Post.__annotations__ if name.endswith(("_count", "_version"))} - {"like_count"}
     advice = "in services/web/src/board_web/personal/export.py, or leave it out in services/web/tests/pages/test_fields.py"

@@ -79,6 +79,7 @@ class ArticleFields(serializers.Serializer[Article]):
     created_at = TimeField()
     modified_at = TimeField()
     edited_by_staff = serializers.BooleanField(help_text="Whether its last edit was by staff, and not by its author.")
+    is_emptied = serializers.BooleanField(help_text="Whether its author has deleted it or left, while its comments stay.")
     version = serializers.IntegerField()
     like_count = serializers.IntegerField()
     like_version = serializers.IntegerField()

@@ -15,7 +15,7 @@ from servicekit.rest.fields import IdField
 
 from article import audiences, events
 from article.api.articles import ArticleCreateInput
-from article.models import CONTENT_MAX, TITLE_MAX, Article, Like, Tombstone
+from article.models import CONTENT_MAX, EMPTY_TITLE, TITLE_MAX, Article, Like, Tombstone
 
 
 class LikeInput(serializers.Serializer[Any]):
@@ -33,6 +33,12 @@ class ArticleInput(serializers.Serializer[Any]):
     writer_id = IdField()
     created_at = serializers.DateTimeField()
     likes = LikeInput(many=True, required=False)
+    is_emptied = serializers.BooleanField(default=False)
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        if attrs["is_emptied"] and (attrs["title"], attrs["content"]) != (EMPTY_TITLE, ""):
+            raise serializers.ValidationError({"is_emptied": f"an emptied article needs the title {EMPTY_TITLE} and no content"})
+        return attrs
 
     def get_fields(self) -> dict[str, Any]:
         """Also accept the optional texts of a post, each up to the length of its column, and its attributes as the API does."""

@@ -1,8 +1,10 @@
 """Publishes some articles once more after an upgrade, because their events lack a field that a consumer needs.
 
 Events from before migration 0012 lack `poll_text`, which search indexes. Those from before 0015 lack `liked_by_writer`, which
-popular needs once a purge has removed the single likes from the log. A migration cannot publish, because it must not depend on
-the current models and events. So it only lists the articles in `PollBackfill`, and this component of the worker empties that.
+popular needs once a purge has removed the single likes from the log. Those from before 0017 lack `is_emptied`.
+
+A migration cannot publish, because it must not depend on the current models and events. So it only lists the articles in
+`PollBackfill`, and this component of the worker empties that.
 On a board that never had such events, the table is empty from the start.
 """
 
@@ -34,7 +36,8 @@ def publish_batch() -> bool:
 
 def _publish_again(article: Article) -> None:
     """Publish an article in its present versions. Consumers that do not need the added field skip it as a duplicate."""
-    if article.has_poll and not article.hidden_reason:  # A hidden article's texts are published when it is restored.
+    # A hidden article's texts are published when it is restored. An emptied one has got a new version, which the log needs now.
+    if article.is_emptied or (article.has_poll and not article.hidden_reason):
         publish(events.updated(article, audiences.of_article(article)))
     if selectors.liked_by_writer([article]):
         publish(events.current_likes(article, liked_by_writer=True))

@@ -6,6 +6,7 @@ The import decides from a listing that may be minutes old, so each condition is 
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from board_events.fields import POST_TEXTS
 from django.conf import settings
 from django.db.models import F
 from rest_framework import serializers
@@ -73,6 +74,8 @@ def _correct(article_id: int, fields: dict[str, Any]) -> bool:
             return False
         if all(getattr(article, name) == value for name, value in fields.items()):
             return False
+        if any(getattr(article, name) != fields[name] for name in fields.keys() & POST_TEXTS):
+            article.is_emptied = False  # It was imported as emptied, and now the archive has a text for it.
         for name, value in fields.items():
             setattr(article, name, value)
         article.version += 1

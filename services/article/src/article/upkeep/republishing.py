@@ -53,7 +53,8 @@ class Articles(Table):
             return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
         # The event of a hidden article has a `reason` and no texts. A deletion has nothing to compare, so its value is None.
         # `poll_text` is left out, because older events lack it. Every edit of a poll changes `modified_at`.
-        values = [data.get(name) for name in ("board_id", *POST_TEXTS, *POST_ATTRIBUTES, "has_poll", "modified_at", "reason")]
+        names = ("board_id", *POST_TEXTS, *POST_ATTRIBUTES, "has_poll", "is_emptied", "modified_at", "reason")
+        values = [data.get(name) for name in names]
         # If the database has lost the article, its deletion is built from these two values.
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
         return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else values, keep)

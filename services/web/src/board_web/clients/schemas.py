@@ -40,7 +40,7 @@ class RecordAddress(TypedDict):
     offset: int
 
 
-class Article(fields.PostSummary, AddedByPages, total=False):
+class Article(fields.PostSummary, AddedByPages, total=False):  # type: ignore[misc]  # only a post always has `is_emptied`
     """A post from the article service or from read-view. A list has the `excerpt` in place of the `content`."""
 
     content: str
@@ -221,6 +221,7 @@ class Mute(TypedDict):
     article_id: str | None
     title: str | None
     article_shown: bool
+    article_emptied: bool
     muted: bool
 
 

@@ -38,7 +38,7 @@ WHOLE = Limits(characters=4 << 20, binary_bytes=1 << 20, headers=1000)
 _POLL = ("has_poll", "poll_text")
 _BY_AUTHOR = (*POST_TEXTS, *POST_ATTRIBUTES)
 _EDIT = ("modified_at", "edited_by_staff")
-_ARTICLE = ("article_id", "board_id", *_BY_AUTHOR, "writer_id", "created_at", *_EDIT, "version", "reading", *_POLL)
+_ARTICLE = ("article_id", "board_id", *_BY_AUTHOR, "writer_id", "created_at", *_EDIT, "is_emptied", "version", "reading", *_POLL)
 _COMMENT = ("comment_id", "article_id", *COMMENT_TEXTS)
 _LIKES = ("article_id", "like_count", "like_version")
 _COUNTS = ("comment_count", "comment_version")
@@ -50,7 +50,7 @@ PUBLIC: Mapping[str, tuple[str, ...]] = {
     article_types.LIKED: _LIKES,
     article_types.UNLIKED: _LIKES,
     article_types.LIKES_COUNTED: _LIKES,
-    article_types.VIEWED: ("article_id", "view_count", "view_version"),
+    article_types.VIEWED: ("article_id", "view_count", "view_version", "viewer_count"),
     comment_types.CREATED: (*_COMMENT, "parent_id", "writer_id", "created_at", "edited_by_staff", *_COUNTS),
     comment_types.UPDATED: (*_COMMENT, *_EDIT, *_COUNTS),
     comment_types.COUNTED: ("article_id", *_COUNTS),

@@ -27,11 +27,13 @@ class BoardLines:
     def of_post(self, post: Post) -> Iterator[Line]:
         """Yield the post. If it cannot show its poll's results, a first comment has them."""
         line = self._common_fields(post) | self._author_fields(post.writer_id)
-        if people.has_left(post.writer_id):
-            yield line | {"title": EMPTY_TITLE, "text": ""}
+        if post.is_emptied or people.has_left(post.writer_id):
+            yield line | {"title": EMPTY_TITLE, "text": "", "emptied": True}
             return
         linked = self._files.link(post.content, post.id)
         post_line = line | {"title": post.title, "text": linked.text, "files": linked.paths} | post.optional
+        if post.title == EMPTY_TITLE:  # Without the field, it would look like an emptied post in an earlier release's export.
+            post_line["emptied"] = False
         if post.poll is None:
             yield post_line
             return

@@ -45,6 +45,7 @@ class Post:
     content: str
     poll: dict[str, Any] | None  # As the article service's API gives it, with the results.
     optional: dict[str, Any] = field(default_factory=dict)  # See `importing.optional_fields`.
+    is_emptied: bool = False
 
 
 @dataclass(frozen=True)

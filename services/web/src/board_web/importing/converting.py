@@ -185,9 +185,11 @@ class Converter:
             return
         if stored is not None:
             claims.inherit(author, stored.writer_id, is_mail=message.is_mail)
-        record = {"id": str(placement.entry.text_id), "writer_id": str(author.pk), "created_at": message.time.isoformat()}
+        record: Record = {"id": str(placement.entry.text_id), "writer_id": str(author.pk), "created_at": message.time.isoformat()}
         if stored is not None and stored.writer_id == author.member_id:  # The right member has claimed it already.
             record["writer_id"] = str(stored.writer_id)
+        if message.is_emptied:
+            record["is_emptied"] = True
         self._write(placement, record | self._texts(placement, spooled, AuthorFiles(author)))
         self._count(placement.entry)
 

@@ -16,6 +16,7 @@ from board_web import picture_sizes
 from board_web.importing import optional_fields
 from board_web.importing.charsets import Decoder
 from board_web.importing.message import Message
+from board_web.ui.people import EMPTY_TITLE
 
 _LINK_DESTINATION = re.compile(
     r"""
@@ -40,6 +41,7 @@ class LineInput(serializers.Serializer[Any]):
     markdown = serializers.BooleanField(default=False)
     files = serializers.ListField(child=serializers.CharField(), default=list)
     verbatim = serializers.BooleanField(default=False)
+    emptied = serializers.BooleanField(required=False)
     readers = serializers.ChoiceField(
         AUDIENCES, default="", error_messages={"invalid_choice": f'"{{input}}" is not one of {", ".join(AUDIENCES)}.'}
     )
@@ -48,6 +50,16 @@ class LineInput(serializers.Serializer[Any]):
         if not 0 < date.timestamp() <= now().timestamp():
             raise serializers.ValidationError("It is not between 1970 and now.")
         return date
+
+    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+        is_placeholder = attrs["verbatim"] and attrs["title"] == EMPTY_TITLE
+        is_placeholder &= not (attrs["text"] or attrs["files"] or attrs["parent"])
+        # The exports of 1.3.0 and earlier lack the field. They have an emptied post as such a placeholder.
+        attrs.setdefault("emptied", is_placeholder)
+        if attrs["emptied"] and not is_placeholder:
+            problem = f"It needs verbatim and the title {EMPTY_TITLE}, and allows no text, files or parent."
+            raise serializers.ValidationError({"emptied": problem})
+        return attrs
 
 
 class _UnusableFile(Exception):
@@ -79,6 +91,7 @@ def parse(raw: bytes, directory: Path, charset: str | None = None) -> Message:
         is_verbatim=line["verbatim"],
         readers=line["readers"],
         optional=optional,
+        is_emptied=line["emptied"],
     )
     message.problems += decoder.doubts
     positions = _add_files(message, line["files"], directory)

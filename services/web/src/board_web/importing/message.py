@@ -36,3 +36,4 @@ class Message:
     # The address, subject and text as they are read without --charset, if that may differ. They identify a mail without an id.
     default_reading: tuple[str, str, str] | None = None
     has_doubtful_label: bool = False  # Its text seems to be in another charset than it says.
+    is_emptied: bool = False  # It only holds the place of a post whose author has deleted it or left.

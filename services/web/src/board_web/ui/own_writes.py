@@ -17,7 +17,6 @@ from django.contrib.sessions.backends.base import SessionBase
 
 from board_web.clients import reader
 from board_web.clients.schemas import Article, Likes
-from board_web.ui.people import EMPTY_TITLE
 
 Json = dict[str, Any]
 KEY = "writes"  # The session entry with the writes, by post id.
@@ -30,7 +29,7 @@ LATE_SECONDS = 5
 WRITES_MAX = 20
 LIKES = ("like_count", "like_version", "liked")
 # A post (`Article` in the code) as a list shows it is called a row. These are its fields.
-ROW = ("id", "board_id", *POST_HEADINGS, "writer_id", "created_at", "version", "like_count", "like_version")
+ROW = ("id", "board_id", *POST_HEADINGS, "writer_id", "created_at", "version", "is_emptied", "like_count", "like_version")
 # The fields that moderation changes without a new version of the post.
 MODERATION = ("locked", "pinned", "moderation_version")
 
@@ -124,7 +123,8 @@ class OwnWrites:
         row, likes = write.get("row"), write.get("likes")
         if row and row["version"] > item["version"]:
             item = item | cast("Article", {name: row.get(name) for name in (*POST_HEADINGS, "board_id", "version", "is_hidden")})
-            if row["title"] == EMPTY_TITLE and "excerpt" in item:  # The post's text was deleted.
+            item["is_emptied"] = row.get("is_emptied", False)
+            if item["is_emptied"] and "excerpt" in item:
                 item["excerpt"] = ""
         if row and row.get("moderation_version", 0) > item.get("moderation_version", 0):
             item = item | cast("Article", {name: row[name] for name in MODERATION})

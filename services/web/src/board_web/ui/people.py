@@ -14,7 +14,7 @@ from board_web.accounts import selectors
 from board_web.accounts.models import User
 from board_web.ui.reversing import cached_reverse
 
-# The title that the article service gives to a post whose text was deleted while its comments stay.
+# The title that the article service gives to an emptied post. A member may type it too, so only `is_emptied` tells them apart.
 EMPTY_TITLE = "[deleted]"
 COLOURS = 8  # The number of avatar colours, the classes c0 to c7 in _tokens.css.
 AVATARS_MAX = 1024  # The size of the cache of rendered avatars.
@@ -24,8 +24,8 @@ def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) ->
     """Set `writer`, `has_page`, `by_imported_author`, `by_staff` and `picture_hash` on each item that has a `writer_id`.
 
     Authors from before accounts existed are shown by number. The texts of a deleted account are blanked, even while a service
-    still has them. A post whose text was deleted gets `is_emptied` and a translated title. `reader` is the logged-in user, whose
-    avatar the same query caches for the menu.
+    still has them. Their posts count as emptied, and an emptied post gets a translated title. `reader` is the logged-in user,
+    whose avatar the same query caches for the menu.
     """
     # The items are TypedDicts of several kinds, and mypy has no writable type that covers them all.
     listed = cast("list[dict[str, Any]]", [item for item in items if item.get("writer_id")])
@@ -39,8 +39,8 @@ def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) ->
             _blank_out(item)
         elif item.get("deleted"):  # The `writer_id` of a deleted comment is a placeholder.
             item["writer"] = _("unknown author")
-        elif item.get("title") == EMPTY_TITLE and not (item.get("content") or item.get("excerpt")):
-            item |= {"title": _("Post deleted by its author"), "is_emptied": True, "modified_at": item.get("created_at")}
+        elif item.get("is_emptied"):
+            item |= {"title": _("Post deleted by its author"), "modified_at": item.get("created_at")}
 
 
 def _blank_out(item: dict[str, Any]) -> None:

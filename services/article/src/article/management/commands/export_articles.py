@@ -34,5 +34,6 @@ def _record(article: Article) -> dict[str, Any]:
         "created_at": article.created_at.isoformat(),
         **post_texts(vars(article)),
         **post_attributes(vars(article)),
+        "is_emptied": article.is_emptied,
         "poll": polls.results(article, reader_id=None) if article.has_poll else None,
     }

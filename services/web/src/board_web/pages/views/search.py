@@ -129,7 +129,7 @@ def _for_visitor(hits: list[SearchHit], blocked: frozenset[str]) -> list[SearchH
             item["title"] = {"text": _("Post of a member who has left"), "marks": []}
         elif item["article_writer_id"] in blocked:
             item["title"] = {"text": _("Post of somebody you have blocked"), "marks": []}
-        elif item["title"]["text"] == people.EMPTY_TITLE:
+        elif item.get("is_emptied"):
             item["title"] = {"text": _("Post deleted by its author"), "marks": []}
         item["board"] = board.boards.by_id(item["board_id"])
         for part in (item["title"], item["excerpt"]):
