@@ -36,10 +36,10 @@ class FakeBoard(Board):
         self.list_source = "projection"
         self.source = dict.fromkeys(self.views, "projection")
         self.view_lists = {"1": ["3", "2", "1"]}
-        shown = {"rank": 1, "article_id": "3", "board_id": "1", "title": "title 3"}
+        shown = {"rank": 1, "article_id": "3", "board_id": "1", "title": "title 3", "is_emptied": False}
         shown |= {ranked.count_field: 0 for ranked in scoring.COUNTS}
         self.popular = [shown | {"score": 13, "like_count": 2, "comment_count": 1, "view_count": 5}]
-        self.periods = {period: copy.deepcopy(self.popular) for period in scoring.PERIODS}
+        self.periods = {period: [self.popular[0] | {"score": 12, "viewer_count": 4}] for period in scoring.PERIODS}
         self.silent = False
         # Articles that staff have hidden.
         self.hidden: set[str] = set()
@@ -53,7 +53,7 @@ class FakeBoard(Board):
             self._event(view, "article.created", number, stored["version"], **data)
         for number, users in self.likes.items():
             self._event(view, "article.liked", number, len(users), like_count=len(users))
-        self._event(view, "article.viewed", "3", 4, view_count=5)
+        self._event(view, "article.viewed", "3", 4, view_count=5, viewer_count=4)
         for number in {comment["article_id"] for comment in self.comments.values()}:
             count = sum(comment["article_id"] == number for comment in self.comments.values())
             self._event(view, "comment.created", number, count, comment_count=count, comment_id="90", writer_id="7")

@@ -157,6 +157,27 @@ def test_a_period_counts_people_other_than_the_author_on_any_day(step: int) -> N
     assert view.popular_since(CREATED_AT, 10) == [("1", 2 * 3 + 2)]
 
 
+@pytest.mark.parametrize(
+    ("views", "points"),
+    [
+        ({"view_count": 24, "viewer_count": 0}, 0),
+        ({"view_count": 24, "viewer_count": 5}, 5),
+        ({"view_count": 24}, 2),
+        ({"view_count": 1}, 1),
+    ],
+)
+def test_a_period_counts_viewers_or_estimates_them(views: dict[str, int], points: int) -> None:
+    view = view_of(created(), likes(2, 2), event("article.viewed", 2, **views), event("article.viewed", 1, view_count=1))
+    assert view.popular_since(CREATED_AT, 10) == [("1", 2 * 3 + points)]
+    assert view.popular(DAY, 10) == [("1", 2 * 3 + views["view_count"])]
+
+
+def test_an_emptied_article_is_only_in_its_daily_list() -> None:
+    emptied = event("article.updated", 2, board_id="7", created_at=CREATED_AT.isoformat(), is_emptied=True)
+    view = view_of(emptied, created(), likes(1, 1))
+    assert (view.popular(DAY, 10), view.popular_since(CREATED_AT, 10)) == ([("1", 3)], [])
+
+
 def test_both_rankings_follow_an_added_count(monkeypatch: pytest.MonkeyPatch) -> None:
     prints = scoring.RankedCount("prints", ("article.printed",), "print_count", "print_version")
     monkeypatch.setattr(scoring, "COUNTS", (*scoring.COUNTS, prints))

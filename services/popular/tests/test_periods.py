@@ -9,11 +9,12 @@ import pytest
 from board_events import article
 from django.test import Client
 from event_histories import BEGIN, History, id_of
+from fake_owners import article_state
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
 from popular import daily, people, projection, selectors, tasks
-from reading_suite import Feed
+from reading_suite import Feed, ranked
 from servicekit.envelope import Envelope
 
 AUTHOR = "5"
@@ -22,14 +23,14 @@ DAY = timedelta(days=1)
 
 @pytest.fixture
 def listed(monkeypatch: pytest.MonkeyPatch):
-    """Return a function that gives the likes, comments and views of each listed article, best first."""
+    """Return a function that gives the likers, commenters and viewers of each listed article, best first."""
     monkeypatch.setattr(selectors, "is_behind", lambda *_: False)
 
     def read(period: str = "7d", at: datetime = BEGIN + 3 * DAY) -> dict[str, tuple[int, int, int]]:
         monkeypatch.setattr(selectors, "_now", lambda: at.astimezone(UTC))
         items = Client().get("/v1/popular", {"period": period}).json()["items"]
         assert all(sum(term["points"] for term in item["explanation"]) == item["score"] for item in items)
-        return {item["article_id"]: (item["like_count"], item["comment_count"], item["view_count"]) for item in items}
+        return {item["article_id"]: (item["like_count"], item["comment_count"], item["viewer_count"]) for item in items}
 
     return read
 
@@ -55,10 +56,63 @@ def test_each_person_counts_once_and_the_author_never(feed, listed) -> None:
     assert [item["comment_count"] for item in selectors.daily_list(BEGIN.date()).items] == [6, 0]
 
 
+def test_reloading_earns_no_points_but_stays_in_the_view_counts(feed, listed) -> None:
+    liked, by_author, by_guest = post("100"), post("101"), post("102")
+    feed.deliver(*liked.events, *by_author.events, *by_guest.events)
+    for number in range(1, 6):
+        feed.deliver(liked.like(user_id=f"1{number}"), changed(liked.view(), viewer_count=number))
+    for _ in range(24):
+        feed.deliver(changed(by_author.view(), viewer_count=0), changed(by_guest.view(), viewer_count=1))
+    assert list(listed().items()) == [("100", (5, 0, 5)), ("102", (0, 0, 1))]
+    item = Client().get("/v1/popular?period=7d").json()["items"][1]
+    assert (item["score"], item["view_count"], item["explanation"][2]["count"]) == (1, 24, 1)
+    assert [item["score"] for item in selectors.daily_list(BEGIN.date()).items] == [24, 24, 20]
+
+
+def test_without_a_number_of_viewers_views_count_up_to_the_likers_and_commenters(feed, listed) -> None:
+    history = post()
+    feed.deliver(*history.events, history.view(), history.like(user_id=AUTHOR), history.comment(writer_id=AUTHOR))
+    assert listed() == {}
+    feed.deliver(history.like(user_id="7"), history.comment(writer_id="8"))
+    for viewers in (1, 2, 2):
+        assert listed() == {"100": (1, 1, viewers)}
+        feed.deliver(history.view())
+
+
+def test_counted_viewers_are_not_estimated_even_if_there_are_none(feed, listed) -> None:
+    history = post()
+    outdated = history.view()
+    feed.deliver(*history.events, history.like(), changed(history.view(), viewer_count=0), outdated)
+    assert listed() == {"100": (1, 0, 0)}
+
+
+def test_emptied_article_is_in_no_period_until_it_is_written_again(feed, listed, store) -> None:
+    history = post()
+    feed.deliver(*history.events, history.like(), history.update(title="[deleted]"))
+    assert listed() == {"100": (1, 0, 0)}  # A title says nothing.
+    feed.deliver(changed(history.update(), is_emptied=True))
+    assert listed() == {}
+    assert ranked(store, "current:2026-03-01") == []
+    assert [item["is_emptied"] for item in selectors.daily_list(BEGIN.date()).items] == [True]
+    feed.deliver(history.update())
+    assert listed() == {"100": (1, 0, 0)}
+
+
+def test_lagging_period_leaves_out_what_the_article_service_calls_emptied(feed, listed, monkeypatch) -> None:
+    history = post()
+    feed.deliver(*history.events, history.like())
+    history.update()
+    monkeypatch.setattr(selectors, "is_behind", lambda *_: True)
+    for is_emptied, expected in ((False, ["100"]), (True, [])):
+        states = {100: {**article_state(history), "is_emptied": is_emptied}}
+        monkeypatch.setattr(selectors, "current_articles", Mock(return_value=states))
+        assert list(listed()) == expected
+
+
 def test_points_come_and_go_after_midnight(feed, listed) -> None:
     evening = datetime.fromisoformat("2026-03-01T23:55+09:00")
     history = post(at=evening)
-    feed.deliver(*history.events, history.like(evening + DAY / 4), history.comment(), history.view())
+    feed.deliver(*history.events, history.like(evening + DAY / 4), history.comment(), changed(history.view(), viewer_count=1))
     assert listed("24h", evening + DAY / 2) == {"100": (1, 1, 1)}
     feed.deliver(history.hide(evening + 2 * DAY))
     assert listed() == {}
@@ -139,7 +193,8 @@ def test_ranking_does_not_depend_on_order_duplicates_or_a_purge(client, store, l
             history.hide()
         elif visible.pop(comment_id, None):
             history.uncomment(comment_id=comment_id)
-    view, content = history.view(), history.update()
+    view, content = changed(history.view(), viewer_count=1), history.update()
+    history.article_events[-2] = view
     likes = {"like_count": len(likers), "like_version": history.like_version}
     likes |= {"article_id": history.article_id, "writer_id": AUTHOR, "liked_by_writer": AUTHOR in likers}
     purged = [view, content, replace(content, type=article.LIKES_COUNTED, data=likes)]

@@ -7,6 +7,7 @@ parts `content`, `likes` and `comments`; the last two map a day to [version, cou
 """
 
 import json
+from dataclasses import replace
 from datetime import date, datetime, timedelta
 from typing import Any
 from unittest.mock import Mock
@@ -130,6 +131,19 @@ def test_comparison_learns_that_a_like_is_the_authors(articles: list[History], s
     answers = {"article": {**article_state(articles[1]), "liked_by_writer": True}, "comments": comment_count(articles[1])}
     expected = Rules(SEOUL, lambda: DAY).expected(stored, answers)
     assert (periods.counts(stored)[0], periods.counts(expected)[0]) == (2, 1)
+
+
+def test_comparison_learns_that_an_article_is_emptied_and_keeps_its_viewers(articles: list[History], feed, store) -> None:
+    view = articles[1].view()
+    feed.deliver(replace(view, data={**view.data, "viewer_count": 1}))
+    (stored,) = store.documents("article", ["101"])
+    rules = Rules(SEOUL, lambda: DAY)
+    answers = {"article": {**article_state(articles[1]), "is_emptied": False}, "comments": comment_count(articles[1])}
+    assert rules.expected(stored, answers) == stored
+    answers["article"]["is_emptied"] = True
+    emptied = rules.expected(stored, answers)
+    assert rules.change(emptied).places == {"day:2026-03-01": 10, "current:2026-03-01": None}
+    assert "emptied" not in rules.expected(emptied, {**answers, "article": None})["content"]  # As after `article.deleted`.
 
 
 def test_expired_articles_are_pruned_and_the_comparison_does_not_restore_them(

@@ -5,7 +5,7 @@ The ledger is the load generator's record of its writes. read-view and popular a
 read-view's header X-Source says whether a response came from its projection or from the owning service.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from itertools import takewhile
@@ -178,13 +178,20 @@ def compare_popular(board: Board, log: LogView, differences: Differences) -> Non
 
     count_fields = [ranked.count_field for ranked in scoring.COUNTS]
 
-    def compare_items(what: str, items: list[Json], counts_of: Callable[[LogArticle], Sequence[int]]) -> None:
+    def daily_fields(article: LogArticle) -> Json:
+        return dict(zip(count_fields, article.first_day_counts(), strict=True))
+
+    def period_fields(article: LogArticle) -> Json:
+        counts = dict(zip(count_fields, article.present_counts(), strict=True))
+        return {**counts, "viewer_count": counts["view_count"], "view_count": article.view_count()}
+
+    def compare_items(what: str, items: list[Json], fields_of: Callable[[LogArticle], Json]) -> None:
         for rank, item in enumerate(items, start=1):
             article = log.articles.get(item["article_id"])
             if article is None:  # The comparison of the whole list has already reported this item.
                 continue
-            counts = dict(zip(count_fields, counts_of(article), strict=True))
-            for name, value in {"rank": rank, "board_id": article.board_id, "title": article.title, **counts}.items():
+            expected = {"rank": rank, "board_id": article.board_id, "title": article.title, "is_emptied": article.is_emptied}
+            for name, value in (expected | fields_of(article)).items():
                 differences.expect(f"{what}, article {article.article_id}, {name}", value, item.get(name))
 
     today = datetime.now(ZONE).date()
@@ -192,7 +199,7 @@ def compare_popular(board: Board, log: LogView, differences: Differences) -> Non
         day = today - timedelta(days=days_ago)
         items = board.call("popular", "GET", "popular", None, date=day.isoformat()).json()["items"]
         differences.expect(f"popular, list of {day}", log.popular(day, POPULAR_SIZE), _scores(items))
-        compare_items(f"popular, list of {day}", items, LogArticle.first_day_counts)
+        compare_items(f"popular, list of {day}", items, daily_fields)
 
     for period, length in scoring.PERIODS.items():
         asked_at = datetime.now(UTC)
@@ -205,7 +212,7 @@ def compare_popular(board: Board, log: LogView, differences: Differences) -> Non
         if expected != scores:  # An article may have become too old during the request.
             expected = log.popular_since(answered_at - length, POPULAR_SIZE)
         differences.expect(f"popular, list of {period}", expected, scores)
-        compare_items(f"popular, list of {period}", ranking["items"], LogArticle.present_counts)
+        compare_items(f"popular, list of {period}", ranking["items"], period_fields)
 
 
 def _scores(items: list[Json]) -> list[tuple[str, float]]:

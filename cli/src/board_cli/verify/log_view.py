@@ -63,6 +63,8 @@ class LogArticle:
     created_at: datetime | None = None
     writer_id: str | None = None
     people: People = field(default_factory=People)
+    is_emptied: bool = False
+    viewers: Count | None = None  # None if no event has their number.
     daily_counts: dict[str, dict[date, Count]] = field(init=False)  # By the name of each ranked count.
 
     def __post_init__(self) -> None:
@@ -74,12 +76,17 @@ class LogArticle:
         return tuple(self._totals(self.created_day or date.min).values())
 
     def present_counts(self) -> tuple[int, ...]:
-        """Return the ranked counts as they are now. Likes and comments count different people other than the author."""
+        """Return the ranked counts as they are now. Likes, comments and views count people other than the author."""
         counts = self._totals(date.max)
         own_likes = int(self.writer_id in self.people.likers())
         counts["likes"] = max(0, self.likes.count - own_likes)
         counts["comments"] = len(self.people.commenters() - {self.writer_id})
+        estimated_viewers = min(counts["views"], counts["likes"] + counts["comments"])
+        counts["views"] = estimated_viewers if self.viewers is None else self.viewers.count
         return tuple(counts[ranked.name] for ranked in _ranked_counts())
+
+    def view_count(self) -> int:
+        return self._at_end_of(self.views_by_day, date.max)
 
     def score(self, counts: Sequence[int] | None = None) -> float:
         """Return the article's score for these counts, by default those of its first day."""
@@ -155,6 +162,8 @@ class LogView:
             self._article(article_id).comments.take_newer(version, count)
         elif kind in ARTICLE_TYPES:
             self._take_content(article_id, version, data, deleted=kind in GONE_TYPES)
+        elif kind == "article.viewed" and "viewer_count" in data:
+            self._take_viewers(article_id, version, int(data["viewer_count"]))
         article = self._article(article_id)
         article.people.take(kind, version, data)
         for name, total in totals.items():
@@ -169,6 +178,12 @@ class LogView:
             article.version, article.deleted = version, deleted
             article.board_id, article.title, article.writer_id = board_id, data.get("title", ""), data.get("writer_id")
             article.created_at, article.created_day = created_at, _day(data["created_at"])
+            article.is_emptied = data.get("is_emptied", False)
+
+    def _take_viewers(self, article_id: str, version: int, count: int) -> None:
+        article = self._article(article_id)
+        article.viewers = article.viewers or Count()
+        article.viewers.take_newer(version, count)
 
     def _article(self, article_id: str) -> LogArticle:
         if article_id not in self.articles:
@@ -183,7 +198,7 @@ class LogView:
     def popular_since(self, start: datetime, size: int) -> list[tuple[str, float]]:
         """Return the list of the period that began at `start`, in the form of `popular`."""
         articles = (article for article in self.articles.values() if article.created_at and article.created_at >= start)
-        return _best(articles, LogArticle.present_counts, size)
+        return _best((article for article in articles if not article.is_emptied), LogArticle.present_counts, size)
 
 
 def _best(articles: Iterable[LogArticle], counts_of: Callable[[LogArticle], Sequence[int]], size: int) -> list[tuple[str, float]]:

@@ -25,7 +25,8 @@ PERIOD = OpenApiParameter(
     "period",
     enum=list(scoring.PERIODS),
     description="Instead of `date`: the articles created in this period, by their present points. "
-    "`like_count` and `comment_count` then count different people other than the author.",
+    "`like_count` and `comment_count` then count different people other than the author, and so does `viewer_count`, "
+    "which earns the points for views. Emptied articles are left out.",
 )
 
 
@@ -53,6 +54,7 @@ class ItemOutput(serializers.Serializer[Any]):
     article_id = IdField()
     board_id = IdField()
     title = serializers.CharField()
+    is_emptied = serializers.BooleanField(help_text="Its author has deleted its texts or has left. Never true in a period.")
     writer_id = IdField(allow_null=True)
     created_at = serializers.DateTimeField(allow_null=True, help_text="Null only while an upgrade rebuilds the rankings.")
     totals = TotalsOutput(help_text="The article's present counts, as other lists show them, whether or not they earn points.")
@@ -60,6 +62,11 @@ class ItemOutput(serializers.Serializer[Any]):
     like_count = serializers.IntegerField()
     comment_count = serializers.IntegerField()
     view_count = serializers.IntegerField()
+    viewer_count = serializers.IntegerField(
+        required=False,
+        help_text="Only in a period: the different people other than the author who have opened it. If they were not counted "
+        "from its first view on, it is the lesser of `view_count` and `like_count` + `comment_count`.",
+    )
     explanation = TermOutput(many=True, help_text="Its `points` add up to `score`.")
 
 
@@ -98,7 +105,7 @@ class PopularView(APIView):
 
 
 def _explained(ranking: selectors.PopularList) -> dict[str, Any]:
-    listed = [tuple(item[ranked.count_field] for ranked in scoring.COUNTS) for item in ranking.items]
+    listed = [selectors.scored_counts(item) for item in ranking.items]
     weights = find_weights(listed)
     items = [{**item, "explanation": explain(counts, weights)} for item, counts in zip(ranking.items, listed, strict=True)]
     return {"items": items, "weights": weights, "may_be_stale": ranking.may_be_stale}

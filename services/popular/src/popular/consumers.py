@@ -15,7 +15,7 @@ from servicekit.consuming import ConsumerGroup
 from servicekit.envelope import Envelope
 from servicekit.projections import DocumentProjection
 
-from popular import people, scoring
+from popular import people, periods, scoring
 from popular.daily import board_zone
 from popular.documents import Document
 from popular.projection import SHAPE, change, is_pruned, take_removed, take_totals, take_written
@@ -76,6 +76,8 @@ def comment_removed(document: Document, event: Envelope[comment.Deleted]) -> Doc
 def viewed(document: Document, event: Envelope[article.Views]) -> Document:
     if is_pruned(document, event):
         return document
+    if "viewer_count" in event.data:
+        document = periods.take_total(document, "viewers", event.data["view_version"], event.data["viewer_count"])
     return take_totals(document, event)
 
 

@@ -23,6 +23,7 @@ class Content(TypedDict):
     title: NotRequired[str]
     writer_id: NotRequired[str]
     imported: NotRequired[bool]  # An imported article is in no ranking.
+    emptied: NotRequired[bool]  # Its author has deleted its texts or has left, while its comments stay.
 
 
 class Total(TypedDict):
@@ -33,7 +34,7 @@ class Total(TypedDict):
 class Current(TypedDict):
     """An article's present counts, by which the periods rank it."""
 
-    totals: dict[CountedPart, Total]
+    totals: dict[CountedPart, Total]  # Those of `scoring.COUNTS`, and "viewers".
     commenters: int  # How many people have a visible comment, including the author.
     author_liked: bool
     author_commented: bool

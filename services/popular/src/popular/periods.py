@@ -1,6 +1,7 @@
 """The ranking of a period: the articles created in the last 24 hours, 7 days or 30 days, by their present counts.
 
-Likes and comments count different people other than the author; `people` keeps track of who they are.
+Likes, comments and views count different people other than the author. `people` works out the first two from the events.
+No event names a reader, so the web service counts the viewers, and publishes only their number.
 A score does not depend on the clock. There is a sorted set for each day of creation, and a read merges those of its period.
 """
 
@@ -22,7 +23,7 @@ def indexes(start: datetime, end: datetime) -> tuple[str, ...]:
 
 
 def is_ranked(document: Document) -> bool:
-    return is_shown(document) and "imported" not in document["content"]
+    return is_shown(document) and "imported" not in document["content"] and "emptied" not in document["content"]
 
 
 def is_listed(document: Document, start: datetime) -> bool:
@@ -37,8 +38,13 @@ def counts(document: Document) -> tuple[int, ...]:
     """Return the present counts, in the order of `scoring.COUNTS`."""
     current = current_of(document)
     by_name = totals(document)
-    by_name["likes"] = max(0, by_name.get("likes", 0) - int(current["author_liked"]))
-    by_name["comments"] = max(0, current["commenters"] - int(current["author_commented"]))
+    likers = max(0, by_name.get("likes", 0) - int(current["author_liked"]))
+    commenters = max(0, current["commenters"] - int(current["author_commented"]))
+    # If an article had views before viewers were counted, its events never have their number. Whoever liked or commented has
+    # probably seen it, and reloading the page cannot raise this estimate beyond them.
+    estimated_viewers = min(by_name.get("views", 0), likers + commenters)
+    viewers = by_name.get("viewers", estimated_viewers)
+    by_name |= {"likes": likers, "comments": commenters, "views": viewers}
     return tuple(by_name.get(ranked.name, 0) for ranked in scoring.COUNTS)
 
 

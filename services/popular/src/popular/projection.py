@@ -13,7 +13,7 @@ from popular import daily, periods, scoring
 from popular.documents import Content, Document
 
 # The version of the documents' format. Raising it makes the worker rebuild them from Kafka (see `DocumentProjection`).
-SHAPE = 6
+SHAPE = 7
 ARTICLE = "article"
 # The longest period, with today, a day that a change of the clocks can add, and a margin.
 DAYS_KEPT = max(scoring.PERIODS.values()).days + 3
@@ -52,6 +52,8 @@ def take_written(document: Document, data: article.Written, zone: ZoneInfo) -> D
     content = _content(data, zone, deleted=False)
     content["title"] = data["title"]
     content["writer_id"] = data["writer_id"]
+    if data.get("is_emptied"):
+        content["emptied"] = True
     return _take_if_newer(document, content)
 
 

@@ -84,7 +84,7 @@ def period_list(period: str, scope: Scope = UNRESTRICTED, size: int = SIZE) -> P
     now = _now()  # In UTC, so that a change of the clocks makes no period longer or shorter.
     start = now - scoring.PERIODS[period]
     best = _best(periods.indexes(start, now), partial(periods.is_listed, start=start), scope, size)
-    items = [_item(rank, key, document, periods.counts(document)) for rank, (key, document) in enumerate(best.articles, start=1)]
+    items = [_period_item(rank, key, document) for rank, (key, document) in enumerate(best.articles, start=1)]
     # An older format has the same daily lists, but not the same periods.
     return PopularList(items, best.is_unconfirmed or best.is_older_format)
 
@@ -106,7 +106,9 @@ def _best(index: str | tuple[str, ...], is_listed: Callable[[Document], bool], s
         documents = _readable(documents, scope)
         if not is_unconfirmed and is_behind(read.lag_ms(_partitions()), ARTICLE_SERVICE):
             try:
-                documents = _readable(_confirmed(documents), scope)  # Confirming can reveal a move to a private board.
+                # Confirming can reveal that an article was emptied, or moved to a private board.
+                documents = {key: document for key, document in _confirmed(documents).items() if is_listed(document)}
+                documents = _readable(documents, scope)
             except Unavailable:
                 is_unconfirmed = True
         articles |= documents
@@ -142,6 +144,7 @@ def _item(rank: int, article_id: str, document: Document, counts: tuple[int, ...
         "article_id": article_id,
         "board_id": content["board_id"],
         "title": content["title"],
+        "is_emptied": content.get("emptied", False),
         # Documents of older formats lack these two until they are rebuilt.
         "writer_id": content.get("writer_id"),
         "created_at": created_at and format_time(datetime.fromisoformat(created_at)),
@@ -149,3 +152,15 @@ def _item(rank: int, article_id: str, document: Document, counts: tuple[int, ...
         "score": scoring.score(*counts),
         **{ranked.count_field: count for ranked, count in zip(scoring.COUNTS, counts, strict=True)},
     }
+
+
+def _period_item(rank: int, article_id: str, document: Document) -> dict[str, Any]:
+    """The viewers earn the points for views, but `view_count` has the number of all views, as in every other response."""
+    item = _item(rank, article_id, document, periods.counts(document))
+    return {**item, "viewer_count": item["view_count"], "view_count": item["totals"]["view_count"]}
+
+
+def scored_counts(item: dict[str, Any]) -> tuple[int, ...]:
+    """Return the counts that an item's score was computed from, in the order of `scoring.COUNTS`."""
+    fields = {**item, "view_count": item.get("viewer_count", item["view_count"])}
+    return tuple(fields[ranked.count_field] for ranked in scoring.COUNTS)

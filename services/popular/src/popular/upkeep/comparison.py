@@ -1,7 +1,7 @@
 """The rules of the reconciliation job, which compares each article's document in Valkey with the article and comment services.
 
 Those services return current counts, which the periods rank by. A daily list has the counts of the article's day of creation, so
-those are compared only if they have not changed since. Views are not compared, because they exist only in events.
+those are compared only if they have not changed since. Views and viewers are not compared, because only events have them.
 """
 
 from collections.abc import Callable
@@ -46,6 +46,7 @@ class Rules:
             content = stored["content"].copy()
             content.pop("title", None)
             content.pop("writer_id", None)
+            content.pop("emptied", None)
             expected = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
         else:
             expected = stored
