@@ -31,7 +31,7 @@ OF_SERVICES = (ARTICLE, COMMENTS, PROJECTED, PROJECTED_LIST, "/v1/popular")
 # It is cached only for those who may read every board.
 OF_WRITER = "/read-view/v1/writers/{writer_id}/articles"
 # For members, web caches only the parts of these, so they are never hits.
-OF_WEB = (THREAD, PAGE, "/v1/home", "/", "/popular", "/feed.atom", "/sitemap.xml")
+OF_WEB = (THREAD, PAGE, "/v1/home", "/v1/lists/popular", "/", "/popular", "/feed.atom", "/sitemap.xml")
 # Every title and comment of these tests is such a word.
 TEXT = re.compile(r"\b(?:first|second)-(?:title|comment)\b")
 # The clock and the load of the machine may make a response a little older than ENTRY_SECONDS.

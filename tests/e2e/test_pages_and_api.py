@@ -2,7 +2,7 @@
 
 Two equal scenes go through the table STEPS, one with forms and one with requests. After each step, a guest, two members and
 staff read both scenes, on the pages and through the API, and must see the same. The words in STEPS that begin with "zq" are
-markers, by which a text is found on a page.
+markers, by which a text is found on a page. Each page in LISTS must also have the same rows as its route.
 """
 
 import json
@@ -10,6 +10,7 @@ import re
 import secrets
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
+from html import unescape
 from string import Template
 
 import pytest
@@ -22,6 +23,14 @@ PASSWORD, NEW_PASSWORD = "outbox before broker", "inbox after broker"
 IGNORED_FIELDS = re.compile(r"at|since|.*_at|view_count|up_to|next_cursor")
 STOP_WORKER = "stop read-view's worker"
 POLL = {"question": "zqpoll", "options": ["yes", "no"], "names_shown": True}
+# Each page that lists posts, and the route that gives an app the same list.
+LISTS = {
+    "/": "/v1/home?page_size=25",
+    "/b/$slug?sort=active": "/v1/home?board_id=$board&sort=active",
+    "/popular": "/v1/lists/popular",
+    "/popular?period=7d": "/v1/lists/popular?period=7d",
+    "/saved": "/v1/saved",
+}
 
 
 @dataclass
@@ -168,6 +177,60 @@ class Scene:
         body = json.loads(re.sub(r'"([\w.]+:)?\d+"', '"an id"', text), object_hook=without_ignored_fields)
         return [item for item in body["items"] if item["board_id"] == "$board"] if path.startswith("/v1/home") else body
 
+    def lists(self, who):
+        """Return, for each list, its rows on the page and in the API."""
+        person = self.people[who]
+
+        def both(page, route):
+            html, response = (person.read("web", self.fill(path)) for path in (page, route))
+            return html.text if html.status == 200 else "", response.json() if response.status == 200 else {"items": []}
+
+        found = {}
+        for page, route in LISTS.items():
+            html, body = both(page, route)
+            articles = [item.get("article", item) for item in body["items"]]
+            found[page] = rows_of(html), [row_of(article) for article in articles if article]
+        html, body = both("/", "/v1/home?ranking=true")
+        on_page = re.findall(r'href="/a/(\d+)"', "".join(re.findall(r'(?s)<ol class="ranks">.*?</ol>', html)))
+        found["the home page's ranking"] = on_page, [item["article"]["id"] for item in body["ranking"]["items"]]
+        html, body = both("/search?q=$bob", "/v1/lists/search?q=$bob")
+        on_page = [(id_of(row), title_of(row).removeprefix("Comment ")) for row in list_elements(html, "found")]
+        found["/search"] = on_page, [(hit["comment_id"] or hit["article_id"], hit["title"]["text"]) for hit in body["items"]]
+        return found
+
+
+def list_elements(html, css_class):
+    """Return the HTML of the rows that link to a post or a comment."""
+    listed = "".join(re.findall(rf'(?s)<[ou]l class="{css_class}\b.*?</[ou]l>', html))
+    return [row for row in listed.split("<li")[1:] if 'class="t"' in row]
+
+
+def id_of(row):
+    return re.search(r'href="/[ac]/(\d+)', row)[1]
+
+
+def title_of(row):
+    link = re.search(r'(?s)class="t">\s*<a[^>]*>(.*?)</a>', row)[1]
+    return " ".join(unescape(re.sub(r"<[^>]*>", "", link)).split())
+
+
+def rows_of(html):
+    """Return each row's id, title, writer, mark of being unread, and number of new comments."""
+    return [
+        (
+            id_of(row),
+            title_of(row),
+            re.search(r'class="person"[^>]*>([^<]*)', row)[1],
+            row.partition(">")[0].endswith('class="unread"'),
+            int("".join(re.findall(r'class="plus">\+(\d+)', row)) or 0),
+        )
+        for row in list_elements(html, "posts")
+    ]
+
+
+def row_of(article):
+    return tuple(article[name] for name in ("id", "title", "writer_name", "is_unread", "new_comments"))
+
 
 def without_ignored_fields(fields):
     return {name: value for name, value in fields.items() if not IGNORED_FIELDS.fullmatch(name)}
@@ -204,6 +267,9 @@ def compare(scenes, step, before):
         expect(step.is_refused or with_api != before, f"{step} changed nothing")
         leaks = [path for (who, path), value in with_api.items() if who == step.outsider and step.removes in str(value)]
         expect(not step.removes or not leaks, f"after {step}, the text is still at {leaks}")
+        for who in ("guest", "ann", "bob"):
+            unequal = {name: rows for name, rows in scenes[1].lists(who).items() if rows[0] != rows[1]}
+            expect(not unequal, f"after {step}, {who} gets other rows on the page than from the API: {unequal}")
         seen.update(with_api)
 
     eventually(check)

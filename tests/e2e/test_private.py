@@ -29,6 +29,7 @@ SKIPPED = ("/v1/openapi", "/readyz")
 QUERIES = {
     "/search": f"?q={WORD}",
     "/v1/search": f"?q={WORD}",
+    "/v1/lists/search": f"?q={WORD}",
     "/v1/comments": "?article_id=<id:article_id>",
     "/v1/comments/states": "?ids=<id:comment_id>",
     "/v1/articles/states": "?ids=<id:article_id>",
@@ -39,7 +40,7 @@ SHOWN = {
     *(f"web {path}" for path in ("/saved", "/u/<str:name>", "/u/<str:name>/comments", "/pictures/<str:name>")),
     *("article /v1/articles", "read-view /v1/articles", "comment /v1/comments", "search /v1/search"),
     *("notification /v1/notifications", "popular /v1/popular", "web /files/<str:name>", "web /v1/home"),
-    *("web /v1/threads/<id:article_id>", "web /v1/saved"),
+    *("web /v1/threads/<id:article_id>", "web /v1/saved", "web /v1/lists/popular", "web /v1/lists/search"),
 }
 SHOWN |= {f"forwarded {route}" for route in SHOWN if not route.startswith("web ")}
 Routes = dict[tuple[str, str], bool]

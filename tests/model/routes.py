@@ -85,6 +85,7 @@ QUERIES = {
     "web /a/{article_id}/comments": "?quote",
     "search /v1/search": "?q={word}&page_size=4",
     "web /v1/home": "?page_size=4",
+    "web /v1/lists/search": "?q={word}&page_size=4",
     "web /v1/threads/{article_id}": "?page_size=4",
     "web /v1/members": "?ids={user_id}",
     "article /v1/articles": "?page_size=4",
@@ -148,6 +149,7 @@ LISTS = {
     "web /popular": PostList(leaves_out_blocked=True, is_ranking=True, is_period=True),
     "web /popular/{day}": PostList(leaves_out_blocked=True, is_ranking=True),
     "web /v1/home": PostList(leaves_out_blocked=True),
+    "web /v1/lists/popular": PostList(leaves_out_blocked=True, is_ranking=True, is_period=True),
     "web /feed.atom": PostList(),
     "web /b/{slug}.atom": PostList(_on_the_board),
     "web /popular.atom": PostList(is_ranking=True),
@@ -239,6 +241,7 @@ SHOWING: dict[str, Callable[[Visit], set[str]]] = {
     "web /c/{comment_id}/reply": lambda visit: _quotable(visit, visit.text) & _the_comment(visit),
     "web /b/{slug}": lambda visit: {visit.post.board.description} & _boards(visit),
     "web /search": lambda visit: _found(visit, unless_blocked=True),
+    "web /v1/lists/search": lambda visit: _found(visit, unless_blocked=True),
     "web /u/{name}/comments": _latest_comment,
     "web /saved": _saved,
     "web /v1/saved": _saved,
@@ -263,7 +266,7 @@ AVATAR = "web /members/{user_id}/picture/{picture_hash}"
 # Each with the key by which it sorts the posts below its pinned notices.
 HOME: dict[str, Callable[[Post], int]] = {"web /": lambda post: int(post.id), "web /?sort=active": lambda post: post.active_at}
 WITH_THUMBNAILS = {*HOME, "web /b/{slug}", "web /u/{name}"}
-SEARCHES = {"web /search", "search /v1/search"}
+SEARCHES = {"web /search", "web /v1/lists/search", "search /v1/search"}
 ATTENDANCE = "web /a/{article_id}/votes.csv"
 # They concern one post and nothing else, so the name or id of somebody who has only voted in it betrays the vote.
 ABOUT_ONE_POST = {

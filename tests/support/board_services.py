@@ -118,7 +118,7 @@ class BoardServices:
         # Service -> the decisions of staff, the newest last.
         self.decisions: dict[str, list[Json]] = {"article": [], "comment": []}
         # What search answers to every query, and the queries.
-        self.found: Json = {"items": [], "next_cursor": None, "count": 0, "has_more": False}
+        self.found: Json = {"items": [], "next_cursor": None, "count": 0, "has_more": False, "query": ""}
         self.found["index"] = {"state": "current", "percent": 100, "age_ms": 0}
         self.searched: list[dict[str, str]] = []
         # How many of a writer's texts one request removes.
@@ -223,7 +223,8 @@ class BoardServices:
             self.searched.append(asked.query)
             return self.found
         if asked.service == "popular":
-            return self._popular()
+            ranking = self._popular()
+            return ranking | {"items": ranking["items"][: int(asked.query.get("limit", 10))]}
         if asked.service == "read-view":
             return self._read(asked)
         if asked.path.startswith("/v1/boards"):
@@ -323,7 +324,7 @@ class BoardServices:
 
     def _popular(self) -> Json:
         listed = [self._shown(article) for article in self.projected.articles.values()]
-        best = sorted(listed, key=lambda article: -(3 * article["like_count"] + 2 * article["comment_count"]))[:10]
+        best = sorted(listed, key=lambda article: -(3 * article["like_count"] + 2 * article["comment_count"]))
         items = [
             {
                 "rank": rank,
@@ -331,6 +332,8 @@ class BoardServices:
                 "score": 3 * article["like_count"] + 2 * article["comment_count"],
                 "view_count": 0,
                 **{name: article[name] for name in ("board_id", "title", "like_count", "comment_count", "writer_id")},
+                "created_at": article["created_at"],
+                "totals": {"like_count": article["like_count"], "comment_count": article["comment_count"], "view_count": 0},
             }
             for rank, article in enumerate(best, 1)
             if article["like_count"] or article["comment_count"]
@@ -571,6 +574,8 @@ class BoardServices:
             return self._once(asked, lambda: self.comment(writer_id=asked.caller.id, **asked.body))
         if asked.path == "/v1/comments":
             thread = self.now.comments.get(asked.query["article_id"], [])
+            if asked.query.get("order") == "newest":
+                thread = sorted(thread, key=lambda comment: comment["created_at"], reverse=True)
             first, size = int(asked.query.get("cursor", 0)), int(asked.query["page_size"])
             return {
                 "items": [self._as_read_by(asked.caller, comment) for comment in thread[first : first + size]],

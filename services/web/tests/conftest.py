@@ -40,6 +40,14 @@ def _forget_cached_names() -> None:
     forget_names()
 
 
+@pytest.fixture(autouse=True)
+def _forget_counts_of_new_comments() -> None:
+    """Tests reuse the ids and the versions by which these are cached."""
+    from board_web.pages import new_comments
+
+    new_comments._counts.clear()
+
+
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
     """A real Valkey."""

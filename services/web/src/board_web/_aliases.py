@@ -45,6 +45,8 @@ ALIASES = {
     "board_web.live.update_counter": "board_web._retired",
     "board_web.members.portraits": "board_web.pictures.thumbnails",
     "board_web.text_limits": "board_rules.text_limits",
+    "board_web.pages.new_comments:leave_out": "board_web.pages.new_comments:count_exactly",
+    "board_web.saved.posts:saved_and_blocked": "board_web.pages.thread_reading:saved_and_blocked",
     "board_web.pages._points": "board_web.pages.points",
     "board_web.pages.board": "board_web.clients.board",
     "board_web.pages.context": "board_web.ui.context",

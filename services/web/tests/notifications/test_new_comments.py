@@ -99,6 +99,9 @@ def test_new_comments_on_a_later_page_are_still_marked_after_following_the_link(
     for _ in range(120):
         write()
     minji.get(f"/a/{post}")
+    assert marks(minji) == ["21"]  # She has not been shown the second page.
+    minji.get(f"/a/{post}?after=100")
+    assert marks(minji) == []
     reply, last = write(parent_id=first), write()
     html = minji.get(f"/a/{post}").html
     assert new_ones(html) == [reply]
@@ -147,4 +150,6 @@ def test_list_does_not_count_new_comments_of_blocked_people(join: Join, services
     write(), write()
     assert [marks(minji, path) for path in lists] == [["2"]] * 3
     services.down.add("comment")
-    assert marks(minji) == ["3"]  # Without the comment service, the blocked person's comment cannot be left out.
+    assert marks(minji) == ["2"]
+    write()
+    assert marks(minji) == ["4"]  # Without the comment service, the blocked person's comment cannot be left out.

@@ -54,6 +54,9 @@ def test_the_json_is_what_its_serializer_describes(join: Join, services: BoardSe
         home = lists.home_lists(minji, 20, board.NEWEST, None)
         assert home.items and home.pinned and (home.popular or services.down)
         assert JSONRenderer().render(home_output.as_json(home)) == JSONRenderer().render(home_output.HomeOutput(home).data)
+    services.down = set()
+    home = lists.home_lists(minji, 20, board.NEWEST, None, with_ranking=True)
+    assert home.ranking.items and home_output.as_json(home) == home_output.HomeOutput(home).data
 
 
 @pytest.mark.ci

@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from board_rules.reading import lag
 from board_services import BoardServices
 from django.test import Client
 
@@ -14,6 +15,17 @@ def test_home_reports_the_lag_of_its_list(services: BoardServices, lag_ms: int, 
     services.lag_ms = lag_ms
     home = Client().get("/v1/home").json()
     assert (home["behind_seconds"], home["may_be_stale"]) == (seconds, False)
+
+
+def test_home_reports_the_events_that_a_stopped_relay_has_not_sent(services: BoardServices, monkeypatch) -> None:
+    monkeypatch.setattr(lag, "is_behind", lambda *arguments: True)
+    assert Client().get("/v1/home").json()["behind_seconds"] == 0
+    services.unsent = 1
+    assert Client().get("/v1/home").json()["behind_seconds"] > 0
+    monkeypatch.setattr(lag, "is_behind", lambda *arguments: False)
+    services.asked.clear()
+    assert Client().get("/v1/home").json()["behind_seconds"] == 0
+    assert "article" not in [service for service, *_ in services.asked]
 
 
 @pytest.mark.parametrize("stale_service", ["read-view", "popular"])

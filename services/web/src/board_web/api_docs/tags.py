@@ -38,6 +38,7 @@ TAGS = (
         (
             "get /v1/boards",
             "* /v1/home",
+            "* /v1/lists/*",
             "* /read-view/*",
             "* /v1/popular",
             "* /v1/search",

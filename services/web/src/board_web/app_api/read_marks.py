@@ -9,6 +9,7 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 from servicekit.rest.fields import IdField, IdInputField
+from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.parsing import body_of
 from servicekit.rest.problems import Unavailable
 
@@ -16,6 +17,7 @@ from board_web.accounts.models import User
 from board_web.app_api.member_view import MemberView
 from board_web.clients import board
 from board_web.clients.http import Refused
+from board_web.clients.schemas import Comment
 from board_web.notifications import service
 from board_web.pages import new_comments
 from board_web.pages.read_counts import seen_by
@@ -47,21 +49,31 @@ class ThreadReadView(MemberView):
         """Mark a thread as read, as opening its page does.
 
         The notifications of the post and of `comment_ids` become read, except decisions of staff. If the caller can read the
-        thread at this moment, its `is_unread` and `new_comments` in `/v1/home` are cleared too.
+        thread at this moment, its `is_unread` in the lists is cleared too, and only comments after the newest of `comment_ids`
+        stay new.
         """
         comment_ids = body_of(request, ThreadInput)["comment_ids"]
         user = reader_of(request._request)
         if user is not None:
             # The notifications of a post that is deleted or unavailable can still be marked.
             with suppress(Refused, Unavailable):
-                _record_visit(user, article_id)
+                _record_visit(user, article_id, comment_ids)
         body = {"comment_ids": None if comment_ids is None else [str(comment_id) for comment_id in comment_ids]}
         return Response(service.put_with_token(request.headers["Authorization"], f"threads/{article_id}/read", body))
 
 
-def _record_visit(user: User, article_id: int) -> None:
+def _record_visit(user: User, article_id: int, comment_ids: list[int] | None) -> None:
     article = board.article(article_id, user=user)
     article["seen"] = seen_by(user, article_id)
     # The post's `last_comment_at` may lag, so the time of the newest comment comes from the comment service.
-    newest = board.comments(article_id, page_size=1, cursor=None, user=user, order=NEWEST)
-    new_comments.record_visit(user, article, newest)
+    shown = board.comments(article_id, page_size=1, cursor=None, user=user, order=NEWEST)
+    if comment_ids is not None and not all(int(newest["id"]) in comment_ids for newest in shown["items"]):
+        shown["items"] = _newest_among(comment_ids, article_id, user)
+    new_comments.record_visit(user, article, shown)
+
+
+def _newest_among(comment_ids: list[int], article_id: int, user: User) -> list[Comment]:
+    """Fetch those with the highest ids, which grow with time. Deleted comments and those of other posts are left out."""
+    highest_ids = [str(comment_id) for comment_id in sorted(set(comment_ids))[-PAGE_SIZE_MAX:]]
+    comments = board.comment_states(highest_ids, user) if highest_ids else []
+    return [comment for comment in comments if comment["article_id"] == str(article_id)]

@@ -17,8 +17,6 @@ from board_web.app_api.member_view import MemberView, member_of
 from board_web.clients import board
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages.home_output import HomeArticleOutput
-from board_web.pages.new_comments import leave_out
-from board_web.pages.read_counts import add_views
 from board_web.saved import posts
 
 
@@ -51,11 +49,7 @@ class SavedListView(MemberView):
         if not bookmarks:
             return Response(listed([], None) | {"may_be_stale": False})
         projected = board.page_by_id([str(bookmark.article_id) for bookmark in bookmarks])
-        blocked_ids = ids_blocked_by(user)
-        shown = posts.shown_by_id(projected["items"], blocked_ids)
-        articles = list(shown.values())
-        add_views(articles, user)
-        leave_out(blocked_ids, articles, user)
+        shown = posts.shown_by_id(projected["items"], ids_blocked_by(user), user)
         items = [
             {"article_id": bookmark.article_id, "saved_at": bookmark.created_at, "article": shown.get(str(bookmark.article_id))}
             for bookmark in bookmarks

@@ -82,6 +82,7 @@ class ThreadCommentOutput(ThreadTextFields):
     depth = serializers.IntegerField(help_text="1 for a comment on the post itself.")
     modified_at = TimeField(allow_null=True, help_text="Null if it was never edited.")
     deleted = serializers.BooleanField(help_text="A deleted comment keeps its place while it has replies.")
+    is_new = serializers.BooleanField(help_text="Whether it counts in a list's `new_comments`. Marking it as read clears that.")
 
 
 class ThreadPageOutput(serializers.Serializer[Any]):
@@ -135,6 +136,7 @@ def _article(thread: Thread, html: str, poll: Json | None) -> Json:
 
 def _comment(comment: Comment, html: str) -> Json:
     fields = _text(comment, html, _COMMENT_FIELDS)
+    fields["is_new"] = comment.get("is_new", False)
     if comment["deleted"] or comment["is_blocked"]:
         fields.update(writer_name=None, writer_picture=None, writer_is_staff=False, hidden_reason="")
     if comment["deleted"]:

@@ -11,7 +11,7 @@ from board_web.app_api import thread_output
 from board_web.caching.guest_pages import share_with_guests
 from board_web.caching.shared_thread import SharedThread
 from board_web.clients import board
-from board_web.pages import thread_reading
+from board_web.pages import new_comments, thread_reading
 from board_web.pages.api import ReaderView
 from board_web.pages.views import polls
 from board_web.ui.reading import reader_of
@@ -20,7 +20,7 @@ from board_web.ui.reading import reader_of
 class ThreadView(ReaderView):
     @extend_schema(operation_id="threads_retrieve", parameters=[ThreadQuery], responses=thread_output.ThreadPageOutput)
     def get(self, request: Request, article_id: int) -> HttpResponse:
-        """A post and a page of its comments, with names, HTML, and the caller's like and blocks.
+        """A post and a page of its comments, with names, HTML, and the caller's like, blocks and new comments.
 
         Unless it `may_be_stale`, it has every acknowledged write. It neither counts a view nor marks the thread as read.
         410 for a deleted post, 404 for one on a board that the caller may not read, and 403 for a hidden one, except for its
@@ -38,6 +38,8 @@ class ThreadView(ReaderView):
         thread = thread_reading.for_reader(article, comments, user)
         if user is None:
             article["liked"] = False
+        elif comments is not None and "seen" in article:
+            new_comments.mark(comments["items"], article["seen"].until, user)
         poll = polls.results(article_id, user) if article.get("has_poll") else None
         body = JSONRenderer().render(thread_output.as_json(thread, poll))
         return share_with_guests(request._request, HttpResponse(body, content_type=JSONRenderer.media_type), *cache.groups)

@@ -3,10 +3,12 @@
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
-from board_web.app_api import blocks, members, read_marks, reports, saved, threads
+from board_web.app_api import blocks, lists, members, read_marks, reports, saved, threads
 
 app_name = "app_api"
 urlpatterns = [
+    path("v1/lists/popular", declare(Rule.POSTS, lists.PopularListView.as_view()), name="popular"),
+    path("v1/lists/search", declare(Rule.POSTS, lists.SearchListView.as_view()), name="search"),
     path("v1/threads/<id:article_id>", declare(Rule.POSTS, threads.ThreadView.as_view()), name="thread"),
     path("v1/threads/<id:article_id>/read", declare(Rule.OWN, read_marks.ThreadReadView.as_view()), name="thread-read"),
     path("v1/members", declare(Rule.SITE, members.MembersView.as_view()), name="members"),

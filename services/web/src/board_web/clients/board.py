@@ -14,8 +14,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import date, datetime
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
+from board_rules.reading import lag
 from board_rules.reading.lease import lease
 from django.conf import settings
 from servicekit.rest import service_key
@@ -59,15 +60,15 @@ def popular(day: date | None = None) -> list[PopularArticle]:
     return popular_list(day)["items"]
 
 
-def popular_list(day: date | None) -> PopularList:
-    """Return the popular posts of a day together with the weights of their score."""
-    ranking: PopularList = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"date": day}).body
+def popular_list(day: date | None, limit: int | None = None) -> PopularList:
+    """Return the popular posts of a day together with the weights of their score. The default `limit` is ten."""
+    ranking: PopularList = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"date": day, "limit": limit}).body
     return ranking
 
 
-def popular_in(period: str) -> PopularList:
+def popular_in(period: str, limit: int | None = None) -> PopularList:
     """Return the popular posts of a period, such as "7d"."""
-    ranking: PopularList = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"period": period}).body
+    ranking: PopularList = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"period": period, "limit": limit}).body
     return ranking
 
 
@@ -101,7 +102,25 @@ def articles(
             item |= {"event": None, "comment_count": 0}
         return body | {"next_cursor": None, "total": len(body["items"]), "sort": NEWEST, "lag_ms": 0}
 
-    return _from_read_view(lambda: _listed(query | {"sort": sort, "page": page, "cursor": cursor}), newest)
+    def projected() -> ArticlePage:
+        body = _listed(query | {"sort": sort, "page": page, "cursor": cursor})
+        if not body.get("may_be_stale"):  # Otherwise the article service has just failed to answer read-view.
+            body["lag_ms"] = max(body["lag_ms"], _unsent_ms())
+        return body
+
+    return _from_read_view(projected, newest)
+
+
+def _unsent_ms() -> int:
+    """Return how long the article service's oldest event has waited for its relay, which read-view cannot know.
+
+    That takes a request only while the relay is not known to be at work.
+    """
+    if lag.is_behind(0, lag.ARTICLE_SERVICE):
+        with suppress(Refused, Unavailable):
+            if oldest_at := outbox(settings.ARTICLE_URL)["oldest_at"]:
+                return round(time.time() * 1000) - _milliseconds(oldest_at)
+    return 0
 
 
 def _listed(query: Json, path: str = "articles") -> ArticlePage:
@@ -421,11 +440,14 @@ class Boards:
             self._ask_at = time.monotonic() + BOARDS_RETRY_SECONDS
 
     def by_slug(self, slug: str) -> Board | None:
+        return self.find("slug", slug)
+
+    def find(self, key: Literal["id", "slug"], value: str) -> Board | None:
         """Return the board, or None if there is none. Raises Unavailable if the boards have never been loaded."""
         reader.require_scope()
         if not self._known():
             raise Unavailable("the boards are not known yet")
-        return next((board for board in self.all() if board["slug"] == slug), None)
+        return next((board for board in self.all() if board[key] == value), None)
 
     def by_id(self, board_id: str) -> Board | None:
         board = next((candidate for candidate in self._known() if candidate["id"] == board_id), None)

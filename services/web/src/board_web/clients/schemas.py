@@ -28,6 +28,7 @@ class AddedByPages(TypedDict, total=False):
     has_page: bool  # Whether the author has a profile page to link to.
     by_imported_author: bool  # The author has a name, but no account.
     picture_hash: str
+    by_staff: bool
     is_emptied: bool  # The author has deleted the post's title and text, or has left.
     is_blocked: bool  # The reader has blocked the author.
     warning: str  # HTML that only the writer sees.
@@ -49,6 +50,7 @@ class Article(fields.PostSummary, AddedByPages, total=False):  # type: ignore[mi
     poll: fields.Poll | None  # Likewise.
     # Only read-view has these.
     comment_count: int
+    comment_version: int
     last_comment_at: str | None
     picture: str | None
     event: RecordAddress | None  # The Kafka record of the last event that was applied to the post.
@@ -64,7 +66,7 @@ class Article(fields.PostSummary, AddedByPages, total=False):  # type: ignore[mi
 
 
 class ArticlePage(TypedDict):
-    """`sort` is the order that the items really have. `lag_ms` is how far read-view is behind the log, from its header."""
+    """`sort` is the order that the items really have. `lag_ms` is how long events have been waiting to reach read-view."""
 
     items: list[Article]
     pinned: NotRequired[list[Article]]
@@ -131,6 +133,11 @@ class ScoreTerm(TypedDict):
     points: float
 
 
+class PostTotals(TypedDict):
+    like_count: int
+    comment_count: int
+
+
 class PopularArticle(AddedByPages):
     rank: int
     article_id: str
@@ -141,7 +148,11 @@ class PopularArticle(AddedByPages):
     like_count: int
     comment_count: int
     view_count: int
-    explanation: NotRequired[list[ScoreTerm]]  # An older service does not send it.
+    # An older service does not send these three. `totals` are the post's plain counts, whether or not they earn points.
+    explanation: NotRequired[list[ScoreTerm]]
+    created_at: NotRequired[str | None]
+    totals: NotRequired[PostTotals]
+    article: NotRequired[Article]  # The API adds the post's list item.
     sum: NotRequired[str]  # The view adds the score's terms, such as "6+2+40".
     counts: NotRequired[list[str]]  # It also adds what each term is for, such as "likes 2".
 
@@ -189,6 +200,8 @@ class SearchPage(TypedDict):
     count: int
     has_more: bool
     index: IndexState
+    query: str
+    may_be_stale: NotRequired[bool]
 
 
 class OutboxEvent(TypedDict):

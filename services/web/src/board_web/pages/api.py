@@ -13,6 +13,7 @@ from rest_framework.views import APIView
 from servicekit.rest.fields import ID, IdField
 from servicekit.rest.pagination import CursorField, PageQuery
 from servicekit.rest.parsing import query_of
+from servicekit.rest.problems import NotFound
 
 from board_web.caching.guest_pages import LIST_GROUPS, share_with_guests
 from board_web.clients import board
@@ -25,10 +26,12 @@ from board_web.ui.reading import reader_of
 
 
 class HomeQuery(PageQuery):
-    cursor = CursorField(f"(active-[0-9]{{1,15}}-)?{ID}")  # The cursors are read-view's.
+    cursor = CursorField(f"((active|liked)-[0-9]{{1,15}}-)?{ID}")  # The cursors are read-view's.
     sort = serializers.ChoiceField(
-        list(lists.HOME_SORTS), default=board.NEWEST, help_text="`active`: by the last comment. A cursor keeps its own order."
+        list(lists.SORTS), default=board.NEWEST, help_text="`active`: by the last comment. A cursor keeps its own order."
     )
+    board_id = IdField(required=False, help_text="List only this board, with its pinned posts and without popular ones.")
+    ranking = serializers.BooleanField(default=False, help_text="Give the home page's `ranking` in place of today's `popular`.")
 
 
 class ViewCountOutput(serializers.Serializer[Any]):
@@ -53,13 +56,18 @@ class ReaderView(APIView):
 class HomeView(ReaderView):
     @extend_schema(operation_id="home_list", parameters=[HomeQuery], responses=home_output.HomeOutput)
     def get(self, request: Request) -> Response:
-        """The home page's lists, with names, boards and all counts.
+        """The lists of the home page or of one board, with names, boards and all counts.
 
-        Posts of the drills, and of people whom the caller has blocked, are left out. A new post appears after a moment.
+        Posts of people whom the caller has blocked are left out, and without `board_id` those of the drills. A new post appears
+        after a moment. 404 for a board that the caller may not read.
         """
         query = query_of(request, HomeQuery)
         user = reader_of(request._request)
-        home = lists.home_lists(user, query["page_size"], query["sort"], query["cursor"], request._request)
+        board_id = str(query["board_id"]) if "board_id" in query else None
+        if board_id is not None and board.boards.find("id", board_id) is None:
+            raise NotFound(f"board not found: {board_id}")
+        page = query["page_size"], query["sort"], query["cursor"]
+        home = lists.home_lists(user, *page, request._request, board_id=board_id, with_ranking=query["ranking"])
         return share_with_guests(request._request, Response(home_output.as_json(home)), *LIST_GROUPS)
 
 

@@ -1,6 +1,8 @@
 """Adds view counts and unread markers to posts, from this service's own database, in one query for any number of posts."""
 
+from django.utils import timezone
 from servicekit.db.plain_sql import places, rows
+from servicekit.envelope import format_time
 from servicekit.ids import is_imported
 
 from board_web.accounts.models import User
@@ -8,11 +10,11 @@ from board_web.clients.schemas import Article
 from board_web.counting import selectors
 from board_web.pages import new_comments, unread
 from board_web.pictures import thumbnails
-from board_web.visits.recording import Seen, visits
+from board_web.visits.recording import RETENTION, Seen, visits
 
 
 def add_views(articles: list[Article], reader: User | None = None) -> None:
-    """Set `view_count` on each post. If it was opened, set `seen` (last visit) and `new_comments`, else `is_unread`."""
+    """Set `view_count` on each post. If it was opened, set `seen` (last visit) and estimate `new_comments`, else `is_unread`."""
     if not articles:
         return
     if any(article.get("picture") for article in articles):  # Every list passes here. Only one with pictures costs a query.
@@ -37,10 +39,19 @@ def add_marks(articles: list[Article], reader: User) -> None:
 def _mark(articles: list[Article], reader: User, last_visits: dict[int, Seen]) -> None:
     since = unread.since(reader)  # Older posts never count as unread.
     for article in articles:
-        if (visit := last_visits.get(int(article["id"]))) is not None:
+        visit = last_visits.get(int(article["id"])) or _visit_of_author(article, reader)
+        if visit is not None:
             article["seen"], article["new_comments"] = visit, new_comments.count(article, visit)
-        elif not is_imported(article["id"]):
+        elif not is_imported(article["id"]) and not article.get("is_emptied"):
             article["is_unread"] = article["created_at"] > since and article["writer_id"] != str(reader.id)
+
+
+def _visit_of_author(article: Article, reader: User) -> Seen | None:
+    """Count writing a post as a visit, since an app need not open it afterwards. It expires like a recorded one."""
+    if article["writer_id"] != str(reader.id) or is_imported(article["id"]):
+        return None
+    is_recent = article["created_at"] > format_time(timezone.now() - RETENTION)
+    return Seen(0, article["created_at"]) if is_recent else None
 
 
 def _with_visits(ids: set[int], user_id: int) -> tuple[dict[int, int], dict[int, Seen]]:

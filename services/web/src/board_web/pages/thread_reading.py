@@ -3,12 +3,13 @@
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 
+from servicekit.db.plain_sql import rows
+
 from board_web.accounts.models import User
 from board_web.caching.shared_thread import SharedThread
 from board_web.clients.http import part, part_or_none
 from board_web.clients.schemas import Article, Comment, ThreadPage
 from board_web.pages.read_counts import add_views
-from board_web.saved.posts import saved_and_blocked
 from board_web.ui import people
 
 
@@ -63,3 +64,14 @@ def for_reader(article: Article, comments: ThreadPage | None, user: User | None)
     is_staff = user is not None and user.is_staff
     is_closed = bool(article.get("hidden_reason") or (article.get("locked") and not is_staff))
     return Thread(article, comments, texts, is_saved, is_closed)
+
+
+def saved_and_blocked(user: User | None, article_id: int) -> tuple[bool, frozenset[str]]:
+    """Return whether the user has saved this post, and the ids of the members they have blocked. One query is faster."""
+    if user is None:
+        return False, frozenset()
+    # One row for each blocked member, and one NULL row if the post is saved.
+    sql = """SELECT blocked_id FROM block WHERE user_id = %s
+             UNION ALL SELECT NULL FROM saved_post WHERE user_id = %s AND article_id = %s"""
+    found = [blocked_id for (blocked_id,) in rows(sql, user.id, user.id, article_id)]
+    return None in found, frozenset(str(blocked_id) for blocked_id in found if blocked_id is not None)

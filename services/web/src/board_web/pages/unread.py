@@ -1,7 +1,7 @@
 """Finds the posts that a member has not opened yet. Lists mark them, and the sidebar counts them for each board.
 
-A post is unread for a week, unless it is imported, the member's own or older than their account. The counts come from a cache of
-the newest posts, which a thread of the web process refreshes, so that no page has to request them.
+A post is unread for a week, unless it is imported, emptied, the member's own or older than their account. The counts come from a
+cache of the newest posts, which a thread of the web process refreshes, so that no page has to request them.
 """
 
 import logging
@@ -54,7 +54,8 @@ class NewestPosts:
         """Fetch the newest posts from the read-view service. Raises Refused or Unavailable if that fails."""
         url, query = f"{settings.READ_VIEW_URL}/v1/articles", SHORT_VIEW | {"page_size": NEWEST_MAX}
         items = ask("GET", url, query=query, headers=service_key.headers()).body["items"]
-        self.posts = [Post(int(post["id"]), post["board_id"], post["writer_id"], post["created_at"]) for post in items]
+        with_text = [post for post in items if not post.get("is_emptied")]
+        self.posts = [Post(int(post["id"]), post["board_id"], post["writer_id"], post["created_at"]) for post in with_text]
 
     def run(self) -> None:
         due = 0.0

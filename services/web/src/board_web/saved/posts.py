@@ -2,13 +2,12 @@
 
 from django.db import transaction
 from django.utils import timezone
-from servicekit.db.plain_sql import rows
 
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.schemas import Article
+from board_web.pages import list_items
 from board_web.saved.models import SavedPost
-from board_web.ui import people
 
 SAVED_MAX = 1000
 
@@ -43,21 +42,6 @@ def saved_by(user: User, *, before_id: int | None, limit: int) -> list[SavedPost
     return list((found if before_id is None else found.filter(id__lt=before_id))[:limit])
 
 
-def shown_by_id(articles: list[Article], blocked_ids: frozenset[str]) -> dict[str, Article]:
-    """Return the posts that the list shows, with their boards and writers' names. Those of blocked people are left out."""
-    shown = {post["id"]: post for post in articles if post["writer_id"] not in blocked_ids}
-    for post in shown.values():
-        post["board"] = board.boards.by_id(post["board_id"])
-    people.add_names(shown.values())
-    return shown
-
-
-def saved_and_blocked(user: User | None, article_id: int) -> tuple[bool, frozenset[str]]:
-    """Return whether the user has saved this post, and the ids of the members they have blocked. One query is faster."""
-    if user is None:
-        return False, frozenset()
-    # One row for each blocked member, and one NULL row if the post is saved.
-    sql = """SELECT blocked_id FROM block WHERE user_id = %s
-             UNION ALL SELECT NULL FROM saved_post WHERE user_id = %s AND article_id = %s"""
-    found = [blocked_id for (blocked_id,) in rows(sql, user.id, user.id, article_id)]
-    return None in found, frozenset(str(blocked_id) for blocked_id in found if blocked_id is not None)
+def shown_by_id(articles: list[Article], blocked_ids: frozenset[str], reader: User | None = None) -> dict[str, Article]:
+    """Return the list's items by their ids. Those of blocked people are left out."""
+    return {item["id"]: item for item in list_items.prepare(articles, reader, blocked_ids)}

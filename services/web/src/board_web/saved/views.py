@@ -11,7 +11,6 @@ from servicekit.rest.fields import parse_id
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.pictures import thumbnails
 from board_web.saved import posts
 from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import see_other
@@ -54,8 +53,7 @@ def _list(request: HttpRequest, user: User, before_id: int | None, *, is_full: b
     ids = [str(bookmark.article_id) for bookmark in saved[:ROWS]]
     # The fetched posts may lag behind, so `OwnWrites` merges in this user's own latest changes.
     found = OwnWrites(request.session).complete_items(board.articles_by_id(ids) if ids else [])
-    shown = posts.shown_by_id(found, ids_blocked_by(user))
-    thumbnails.drop_unavailable(shown.values())
+    shown = posts.shown_by_id(found, ids_blocked_by(user), user)
     context = {
         "rows": [(article_id, shown.get(article_id)) for article_id in ids],
         "before": before_id or "",

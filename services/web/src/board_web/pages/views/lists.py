@@ -5,10 +5,11 @@ The module `board` is the client of the other services, which call a post an "ar
 thread and returns a future; `part_or_none` waits for that future, and returns None if the service is down.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 from urllib.parse import urlencode
 
 from django.conf import settings
@@ -18,6 +19,7 @@ from django.utils import timezone
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
 from servicekit.rest.fields import ID_MAX, parse_id
+from servicekit.rest.problems import Unavailable
 from servicekit.upkeep.republishing.tables import day_of
 
 from board_web.accounts import former_names
@@ -29,10 +31,9 @@ from board_web.clients.http import part, part_or_none
 from board_web.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, PopularList
 from board_web.members.visibility import is_visible
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.pages import points
-from board_web.pages.new_comments import leave_out
+from board_web.pages import list_items, points, rankings
 from board_web.pages.paging import Place
-from board_web.pages.read_counts import add_marks, add_views
+from board_web.pages.read_counts import add_views
 from board_web.ui import people
 from board_web.ui.errors import nobody
 from board_web.ui.own_writes import OwnWrites, row_of
@@ -52,7 +53,6 @@ HOME_SORTS = {sort: SORTS[sort] for sort in (board.NEWEST, "active")}
 PERSON_ROWS = 20
 HIDDEN_AMONG = 50  # An author's own page looks for posts that staff have hidden among this number of their newest posts.
 POPULAR_DAYS = 7
-_PERIODS = {"24h": _("24 hours"), "7d": _("7 days"), "30d": _("30 days")}  # Those of the popular service, shortest first.
 NOTICED_MS = 2000  # A shorter lag is normal, and is not worth a notice.
 
 
@@ -68,7 +68,7 @@ def home(request: HttpRequest) -> HttpResponse:
     blocked = ids_blocked_by(user_of(request))
     size = HOME_NEWEST_MAX if sort == board.NEWEST and (blocked or below != ID_MAX) else HOME_NEWEST
     drills_id = _drills_id()
-    popular_future = part(lambda: _first_ranking(list(_PERIODS), blocked, drills_id)) if is_first else None
+    popular_future = part(lambda: rankings.of_first_period(list(rankings.PERIODS), blocked, drills_id)) if is_first else None
     newest_future = part(lambda: _page_outside(drills_id, size, sort, cursor))
     ranking = part_or_none(popular_future) if popular_future is not None else None
     newest = part_or_none(newest_future)
@@ -79,11 +79,8 @@ def home(request: HttpRequest) -> HttpResponse:
         items, older = _page_of_home(newest, cursor, below, blocked)
         items = _with_own(own, items, None) if is_first and sort == board.NEWEST else own.complete_items(items)
         notices = _notices(_without(blocked, _pinned(own, newest, None))) if is_first else []
-        # Filter again: the session of a member of staff also holds posts that they moderated, possibly by blocked users.
-        items = _on_top(notices, _outside(drills_id, _without(blocked, items)))
-    _add_names_and_boards([*(popular or []), *(items or [])], user_of(request))
-    add_views(items or [], user_of(request))
-    leave_out(blocked, items or [], user_of(request))  # Recounts the new comments without those of blocked users.
+        items = _on_top(notices, _outside(drills_id, items))
+    shown = list_items.prepare(items or [], user_of(request), blocked, beside=popular or [])
     context = {
         "is_first": is_first,
         "sorts": HOME_SORTS,
@@ -94,8 +91,8 @@ def home(request: HttpRequest) -> HttpResponse:
         "drills_id": drills_id,
         "blocked": blocked,
         "all_blocked": newest is not None and _are_all_by(blocked, newest["items"]),
-        "items": items,
-        "is_late": own.any_late(items or []),  # A post of the visitor's is taking unusually long to be listed.
+        "items": shown if items is not None else None,
+        "is_late": own.any_late(shown),  # A post of the visitor's is taking unusually long to be listed.
         "behind_seconds": _lag_seconds(newest) if newest is not None else 0,
     }
     return render(request, "pages/home.html", context)
@@ -111,49 +108,76 @@ class HomeLists:
     boards: list[Board]
     behind_seconds: int = 0
     may_be_stale: bool = False
+    ranking: rankings.Ranking | None = None
 
 
-def home_lists(user: User | None, size: int, sort: str, cursor: str | None, request: HttpRequest | None = None) -> HomeLists:
-    """Return what `home` shows, but with today's popular posts. Raises Unavailable if no service can list the posts.
+def home_lists(
+    user: User | None,
+    size: int,
+    sort: str,
+    cursor: str | None,
+    request: HttpRequest | None = None,
+    *,
+    board_id: str | None = None,
+    with_ranking: bool = False,
+) -> HomeLists:
+    """Return what `home` shows, or with `board_id` what `show_board` shows. Raises Unavailable if no service can list the posts.
 
-    With their `request`, members share the services' responses and the view counts.
+    The first page of all boards has today's popular posts, or `with_ranking` the home page's ranking in their place. With their
+    `request`, members share the services' responses and the view counts.
     """
     blocked = ids_blocked_by(user)
     drills_id = _drills_id()
-    shared = Shared[tuple[ArticlePage, PopularList]](request, user, ("home", size, sort, cursor), LIST_GROUPS)
-    page, ranking = shared.get() or _fetch_and_share(shared, drills_id, size, sort, cursor)
+    has_popular = cursor is None and board_id is None
+    query = _ListQuery(board_id, size, sort, cursor, with_today=has_popular and not with_ranking)
+    shared = Shared[tuple[ArticlePage, PopularList]](request, user, ("home", query), LIST_GROUPS)
+    page, today = shared.get() or _fetch_and_share(shared, drills_id, query)
     items = _without(blocked, page["items"])
     next_cursor = page["next_cursor"]
     if len(items) > size:  # Posts are left over only in the order by age, in which an id is a cursor.
         items = items[:size]
         next_cursor = items[-1]["id"]
-    pinned = _notices(_without(blocked, page.get("pinned", [])))
+    pinned = _without(blocked, page.get("pinned", []))
+    if board_id is None:
+        pinned = _notices(pinned)
     popular, may_be_stale = None, page.get("may_be_stale", False)
-    if ranking is not None:
-        popular = _outside(drills_id, _without(blocked, ranking["items"]))[:HOME_POPULAR]
-        may_be_stale |= ranking.get("may_be_stale", False)
+    if today is not None:
+        popular = _outside(drills_id, _without(blocked, today["items"]))[:HOME_POPULAR]
+        may_be_stale |= today.get("may_be_stale", False)
+    list_items.prepare(pinned + items, user, blocked, has_views=True, beside=popular or [])
 
-    _add_names_and_boards([*pinned, *items, *(popular or [])])
-    if user is not None:
-        add_marks(pinned + items, user)
-    for articles in (pinned, items):  # Together they could be more than the comment service counts at once.
-        leave_out(blocked, articles, user)
-    return HomeLists(
-        items, next_cursor, page["sort"], pinned, popular, board.boards.for_people(), _lag_seconds(page), may_be_stale
-    )
+    ranking = None
+    if has_popular and with_ranking:
+        with suppress(Unavailable):
+            periods = list(rankings.PERIODS)
+            ranking = rankings.with_list_items(request, user, blocked, periods, size=HOME_POPULAR, without_board_id=drills_id)
+            may_be_stale |= ranking.may_be_stale
+    boards = board.boards.for_people()
+    return HomeLists(items, next_cursor, page["sort"], pinned, popular, boards, _lag_seconds(page), may_be_stale, ranking)
+
+
+class _ListQuery(NamedTuple):
+    board_id: str | None
+    size: int
+    sort: str
+    cursor: str | None
+    with_today: bool  # Whether today's popular posts are wanted too.
 
 
 def _fetch_and_share(
-    shared: Shared[tuple[ArticlePage, PopularList]], drills_id: str | None, size: int, sort: str, cursor: str | None
+    shared: Shared[tuple[ArticlePage, PopularList]], drills_id: str | None, query: _ListQuery
 ) -> tuple[ArticlePage, PopularList | None]:
-    """Fetch a page of posts and, for the first one, today's popular posts. Lists have nothing hidden, so all may share them."""
-    popular_future = part(lambda: board.popular_list(None)) if cursor is None else None
-    page = _page_outside(drills_id, size, sort, cursor)
+    """Fetch a page of posts, and perhaps today's popular posts. Lists have nothing hidden, so all may share them."""
+    popular_future = part(lambda: board.popular_list(None)) if query.with_today else None
+    if query.board_id is None:
+        page = _page_outside(drills_id, query.size, query.sort, query.cursor)
+    else:
+        page = board.articles(board_id=query.board_id, page_size=query.size, sort=query.sort, cursor=query.cursor)
     add_views(page.get("pinned", []) + page["items"])
-    ranking = part_or_none(popular_future) if popular_future is not None else PopularList(items=[])
-    if ranking is not None:
-        shared.put((page, ranking))
-    return page, ranking
+    today = part_or_none(popular_future) if popular_future is not None else PopularList(items=[])
+    if today is not None:
+        shared.put((page, today))
+    return page, today
 
 
 def _drills_id() -> str | None:
@@ -273,10 +297,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     if number == 1 and not cursor:  # The first page begins with the pinned posts.
         items = _on_top(_pinned(own, page, this_board["id"]), items)
     blocked = ids_blocked_by(user_of(request))
-    items = _without(blocked, items)
-    people.add_names(items, user_of(request))
-    add_views(items, user_of(request))
-    leave_out(blocked, items, user_of(request))
+    items = list_items.prepare(items, user_of(request), blocked)
     context = {
         "board": this_board,
         "may_write": board.may_write(user_of(request), this_board),
@@ -297,23 +318,24 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     return render(request, "pages/board.html", context)
 
 
-def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) -> Callable[..., HttpResponse]:
-    """Decorate a view about the user named in the URL. The view receives that user and the page's cursor."""
+def _of_person(view: Callable[[HttpRequest, User, str | None, frozenset[str]], HttpResponse]) -> Callable[..., HttpResponse]:
+    """Decorate a view about the user named in the URL. It receives that user, the page's cursor and the visitor's blocks."""
 
     @require_safe
     def show(request: HttpRequest, name: str) -> HttpResponse:
         person = former_names.owner_of(name)
         if person is None or not is_visible(person, to_staff=request.user.is_staff):
             return nobody(request)  # A 404 page.
-        if person != request.user and str(person.id) in ids_blocked_by(user_of(request)):
+        blocked = ids_blocked_by(user_of(request))
+        if person != request.user and str(person.id) in blocked:
             return render(request, "pages/person_blocked.html", {"person": person, "is_blocked": True})
-        return view(request, person, request.GET.get("before"))
+        return view(request, person, request.GET.get("before"), blocked)
 
     return show
 
 
 @_of_person
-def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpResponse:
+def show_person(request: HttpRequest, person: User, cursor: str | None, blocked: frozenset[str]) -> HttpResponse:
     """List a user's posts. On their own page they also see their hidden posts, which no other list shows."""
     is_own_first_page = person == request.user and not cursor
     hidden_future = part(lambda: board.hidden_articles_by(person.id, person, among=HIDDEN_AMONG)) if is_own_first_page else None
@@ -325,10 +347,7 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
     hidden = {post["id"]: post for post in hidden_posts or []}
     # Drop what the session has wrongly added: others' posts that this visitor moderated, and own posts that were hidden since.
     items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
-    _add_names_and_boards(items)
-    add_views(items, user_of(request))
-    if any(item.get("new_comments") for item in items):
-        leave_out(ids_blocked_by(user_of(request)), items, user_of(request))
+    items = list_items.prepare(items, user_of(request), blocked)
     context = {
         "person": person,
         "posts": posts,
@@ -341,7 +360,7 @@ def show_person(request: HttpRequest, person: User, cursor: str | None) -> HttpR
 
 
 @_of_person
-def show_comments_of(request: HttpRequest, person: User, cursor: str | None) -> HttpResponse:
+def show_comments_of(request: HttpRequest, person: User, cursor: str | None, _blocked: frozenset[str]) -> HttpResponse:
     """List a user's comments, each with its post."""
     comments = part_or_none(part(lambda: board.comments_by(person.id, page_size=PERSON_ROWS, cursor=cursor)))
     items = _with_posts(comments["items"], OwnWrites(request.session)) if comments is not None else []
@@ -359,34 +378,6 @@ def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
     return [comment | {"post": posts[comment["article_id"]]} for comment in comments if comment["article_id"] in posts]
 
 
-def _add_names_and_boards(items: Sequence[Article | PopularArticle], reader: User | None = None) -> None:
-    """Add the authors' names and the boards, of which the other services return only ids."""
-    people.add_names(items, reader)
-    boards_by_id = {readable["id"]: readable for readable in board.boards.all()}
-    for item in items:
-        item["board"] = boards_by_id.get(item["board_id"])
-
-
-@dataclass(frozen=True)
-class _Ranking:
-    period: str
-    items: list[PopularArticle]
-
-    @property
-    def label(self) -> str:
-        return str(_PERIODS[self.period])
-
-
-def _first_ranking(periods: Sequence[str], blocked: frozenset[str], drills_id: str | None = None) -> _Ranking:
-    """Return the ranking of the first period that has posts for this visitor, or else the empty one of the last period."""
-    for period in periods:
-        items = _without(blocked, board.popular_in(period)["items"])
-        items = _outside(drills_id, items)
-        if items:
-            return _Ranking(period, items)
-    return _Ranking(periods[-1], [])
-
-
 @require_safe
 @cached_for_guests
 def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
@@ -394,20 +385,17 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     today = day_of(timezone.now())  # The popular service counts days in BOARD_ZONE, which may not be the site's zone.
     days = [today - timedelta(days=back) for back in range(POPULAR_DAYS)]
     blocked = ids_blocked_by(user_of(request))
-    chosen_day, ranking = None, None
-    if day is None:
-        ranking = _first_ranking(_requested_periods(request), blocked)
-        items = ranking.items
-    else:
-        chosen_day = _parse_day(day, days)
-        items = _without(blocked, board.popular(chosen_day))
-    _add_names_and_boards(items)
-    for item in items:
-        points.add_explanation(item)
+    chosen_day = _parse_day(day, days) if day is not None else None
+    ranking = (
+        rankings.of_day(chosen_day, blocked) if chosen_day else rankings.of_first_period(_requested_periods(request), blocked)
+    )
+    posts = list_items.prepare([rankings.post_of(entry) for entry in ranking.items], user_of(request), blocked)
+    for entry in ranking.items:
+        points.add_explanation(entry)
     context = {
-        "items": items,
-        "formula": points.formula(items[0]) if items else "",
-        "periods": _PERIODS,
+        "rows": list(zip(ranking.items, posts, strict=True)),
+        "formula": points.formula(ranking.items[0]) if ranking.items else "",
+        "periods": rankings.PERIODS,
         "ranking": ranking,
         "days": days,
         "shown": chosen_day,
@@ -420,8 +408,8 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
 def _requested_periods(request: HttpRequest) -> list[str]:
     period = request.GET.get("period")
     if period is None:
-        return list(_PERIODS)
-    if period not in _PERIODS:
+        return list(rankings.PERIODS)
+    if period not in rankings.PERIODS:
         raise Http404
     return [period]
 

@@ -18,7 +18,7 @@ from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.board import Json
 from board_web.clients.http import Refused
-from board_web.clients.schemas import Board, SearchHit
+from board_web.clients.schemas import Board, SearchHit, SearchPage
 from board_web.markup import direction
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.ui import people
@@ -61,9 +61,8 @@ def show(request: HttpRequest) -> HttpResponse:
     except Unavailable:
         context["is_down"] = True
     else:
-        items = _for_visitor(results["items"], ids_blocked_by(user_of(request)))
-        # The service's total includes the results that were just dropped. They are subtracted only on the last page.
-        count = results["count"] if results["has_more"] else results["count"] - len(results["items"]) + len(items)
+        items = for_visitor(results["items"], ids_blocked_by(user_of(request)))
+        count = count_of(results, items)
         context |= {"found": results, "items": items, "count": count, "behind_seconds": (results["index"]["age_ms"] or 0) // 1000}
     return render(request, "pages/search.html", context)
 
@@ -118,7 +117,12 @@ def _since(typed: str) -> datetime:
         raise BadFilter(_("There is no such period. Choose one from the list.")) from None
 
 
-def _for_visitor(hits: list[SearchHit], blocked: frozenset[str]) -> list[SearchHit]:
+def count_of(results: SearchPage, shown: list[SearchHit]) -> int:
+    """Return the service's total. The results that `for_visitor` has dropped are subtracted only from a total that is exact."""
+    return results["count"] if results["has_more"] else results["count"] - len(results["items"]) + len(shown)
+
+
+def for_visitor(hits: list[SearchHit], blocked: frozenset[str]) -> list[SearchHit]:
     """Drop results by blocked users and deleted accounts. Others' comments on their posts get a placeholder title."""
     names = selectors.names_of(int(item[field]) for item in hits for field in ("writer_id", "article_writer_id"))
     deleted_ids = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}  # LEFT: a deleted user's name.
