@@ -25,6 +25,7 @@ from promises import (
     app_user,
     club,
     corrected,
+    emptied,
     handed_over,
     kept_records,
     moved_in,
@@ -95,6 +96,8 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
             app_user.check(board, services, story["app_user"])
         if "handed_over" in story:
             handed_over.check(board, services, story["handed_over"])
+        if "emptied" in story:
+            emptied.check(board, services, story["emptied"])
         if "outbox_rows" in story:
             assert outbox_rows.observe(services) == story["outbox_rows"]
         if "moved_in" in story:
@@ -161,6 +164,8 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
                 app_user.check(board, services, story["app_user"])
             if "handed_over" in story:
                 handed_over.check(board, services, story["handed_over"])
+            if "emptied" in story:
+                emptied.check(board, services, story["emptied"])
             if "outbox_rows" in story:
                 assert outbox_rows.observe(services) == story["outbox_rows"]
             if "moved_in" in story:

@@ -30,6 +30,7 @@ from promises import (
     app_user,
     club,
     corrected,
+    emptied,
     handed_over,
     kept_records,
     moved_in,
@@ -152,6 +153,11 @@ def has_bare_records(services: Services) -> bool:
     return (services.checkout / "libs/servicekit/src/servicekit/outbox/records.py").exists()
 
 
+def has_emptied_flag(services: Services) -> bool:
+    """`is_emptied` and `viewer_count` came with format 21."""
+    return (services.checkout / "services/article/src/article/migrations/0016_article_is_emptied.py").exists()
+
+
 def python_of(checkout: Path) -> Path:
     """The present checkout's environment may be `.venv-board`, or the one that BOARD_VENV names, and this program runs in it."""
     return Path(sys.executable) if checkout == ROOT else checkout / ".venv/bin/python"
@@ -193,6 +199,8 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
             story["app_user"] = app_user.tell_story(board, services, story["club"]["tokens"][0])
         if has_hand_overs(services):
             story["handed_over"] = handed_over.tell_story(board, services, story["club"]["tokens"][0])
+        if has_emptied_flag(services):
+            story["emptied"] = emptied.tell_story(board, services, story["club"]["tokens"][0])
         if has_mail_task(services):
             club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
@@ -236,6 +244,8 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
                         story["app_user"] = app_user.tell_story(board, services, story["club"]["tokens"][0])
                     if has_hand_overs(services):
                         story["handed_over"] = handed_over.tell_story(board, services, story["club"]["tokens"][0])
+                    if has_emptied_flag(services):
+                        story["emptied"] = emptied.tell_story(board, services, story["club"]["tokens"][0])
                     club.wait_for_empty_outboxes(board)
             if has_mail_task(services):
                 club.ask_for_a_mail(board)
