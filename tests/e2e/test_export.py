@@ -62,6 +62,8 @@ def fill(site: EmbeddedBoard, board: Json) -> None:
     as_staff(site, "article", "PUT", f"articles/{post(HIDDEN_WORD, HIDDEN_WORD)}/hidden", {"reason": "spam"})
     post("Re: [club] Hike", "x" * CONTENT_MAX)
     post("[club] Only a title", "")
+    post("[deleted]", "")
+    assert site.call("article", "DELETE", f"articles/{post('Emptied', 'Gone')}/text", by=AUTHOR).status_code == 204
     poll = {"question": "When?", "options": ["May", "June"], "multiple": False, "names_shown": False, "closes_at": None}
     election = post("[club] Vote", "Choose.", poll=poll)
     site.made("article", "PUT", f"articles/{election}/votes/me", {"choices": [1], "version": 1}, by=VOTER)
@@ -84,7 +86,7 @@ def posts_of(site: EmbeddedBoard, board: Json) -> list[Json]:
 def threads(site: EmbeddedBoard, board: Json) -> list[tuple[Any, str, str]]:
     rows = []
     for post in posts_of(site, board):
-        rows.append((post["title"], post["created_at"], exported_text(post)))
+        rows.append(((post["title"], post["is_emptied"]), post["created_at"], exported_text(post)))
         for comment in as_staff(site, "comment", "GET", "comments", article_id=post["id"])["items"]:
             rows.append((comment["depth"], comment["created_at"], exported_text(comment)))
     return rows
@@ -94,7 +96,7 @@ def test_export_and_import_give_the_same_threads(own_board: EmbeddedBoard, tmp_p
     source, target = new_board(own_board), new_board(own_board)
     fill(own_board, source)
     file = tmp_path / "club.zip"
-    assert f"{source['slug']} (for everybody): 4 posts, 5 comments, 1 files" in own_board.must("export", str(file))
+    assert f"{source['slug']} (for everybody): 6 posts, 5 comments, 1 files" in own_board.must("export", str(file))
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
     with ZipFile(file) as archive:
         lines = archive.read(f"boards/{source['slug']}/messages.jsonl").decode()

@@ -32,6 +32,7 @@ def test_operator_resets_a_password_and_deletes_the_account(own_board: EmbeddedB
 
     # The post without comments disappears. The other stays as an empty placeholder, to keep somebody else's comment.
     wait_until(lambda: listed() == [(discussed, "[deleted]", "", None)], "read-view to have only the empty post")
+    assert own_board.made("read-view", "GET", f"articles/{discussed}")["is_emptied"]
     # "Post of a member who has left"
     wait_until(lambda: "탈퇴한 회원의 글" in own_board.page(f"/a/{discussed}"), "the pages to forget the name")
     assert comment["content"] in own_board.page(f"/a/{discussed}")

@@ -17,7 +17,7 @@ CONTENT = (
 # These are kept for a day or longer. So they follow the content in a run of hours, and are flat in one of a year.
 RETAINED = (
     *("rows:* outbox_event", "rows:* idempotency_key", "rows:* consumed_event", "rows:notification notification"),
-    *("rows:web counted_batch", "rows:web mail_item", "rows:web visit", "keys:popular:*"),
+    *("rows:web counted_batch", "rows:web mail_item", "rows:web visit", "keys:popular:*", "keys:board_web:viewers*"),
     *("bytes:topic board.queue.*", "bytes:topic __cluster_metadata", "files:topic __cluster_metadata"),
 )
 # These are cut by size or compacted, and a club does not cause that often enough to show a level.
