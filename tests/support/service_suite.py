@@ -39,11 +39,13 @@ HOST = "127.0.0.1"
 # Nothing listens at this address. A test that sets up no broker or Valkey runs without them.
 NOBODY = f"{HOST}:1"
 STOP_TIMEOUT_SECONDS = 30.0
+SQLITE_VARIABLES_MAX = 32_766  # SQLite's own limit. Debian and Ubuntu raise it, but uv's Python does not.
 
 
 def prepare(settings_module: str) -> None:
     """Set up Django for a suite. The database URL is a dummy until a test uses the `database` fixture."""
     import django
+    from django.db.backends.signals import connection_created
 
     if os.environ.get("BOARD_RUN"):  # `./board run SERVICE pytest` has passed the addresses and files of a running board.
         from isolation import isolated_environment
@@ -63,7 +65,13 @@ def prepare(settings_module: str) -> None:
         "READING_CHECKS": "off",
         **key_files(),
     }
+    connection_created.connect(_limit_variables)
     django.setup()
+
+
+def _limit_variables(connection: Any, **signal: Any) -> None:
+    if connection.vendor == "sqlite":
+        connection.connection.setlimit(sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER, SQLITE_VARIABLES_MAX)
 
 
 @cache

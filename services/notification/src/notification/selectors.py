@@ -15,6 +15,7 @@ from board_rules.reading.policy import MEMBERS, STAFF, Scope
 from django.db.models import Case, Count, Exists, F, Max, Min, OuterRef, Q, QuerySet, Value, When, Window
 from django.db.models.functions import RowNumber
 from servicekit.db import plain_sql
+from servicekit.db.long_lists import long_list
 from servicekit.rest.problems import NotFound
 
 from notification.models import ARTICLE, OF_STAFF, Block, Broadcast, Follow, Kind, Mute, Notification, Staff, Text, key_of
@@ -80,7 +81,7 @@ def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
     # An allowlist, so that a notification that arrives after this query is left out rather than shown unchecked.
     article_ids = among.filter(article__is_shown=True).values_list("article__article_id", flat=True).distinct()
     keys = [key_of(ARTICLE, article_id) for article_id in scope.readable(article_ids)]
-    return condition & (_INDEPENDENT_OF_POST | Q(article__in=keys))
+    return condition & (_INDEPENDENT_OF_POST | Q(article__in=long_list(keys)))
 
 
 def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> QuerySet[Notification]:

@@ -9,6 +9,7 @@ from board_events import user as types
 from board_rules.name_history import Holder, hash_name
 from django.db.models import DateTimeField, Value
 from django.db.models.functions import Coalesce
+from servicekit.db.long_lists import long_list
 from servicekit.envelope import format_time
 
 from board_web.accounts.models import PastName, User
@@ -32,10 +33,10 @@ def as_json(user: User) -> list[types.PastName]:
 def find_holders(folded_names: set[str]) -> dict[Holder, str | None]:
     """Map each past or present holder of these names to their present name, in one query. A waiting account has None."""
     names_by_hash = {hash_name(name): name for name in folded_names}
-    past = PastName.objects.filter(name_hash__in=names_by_hash).values_list(
+    past = PastName.objects.filter(name_hash__in=long_list(names_by_hash)).values_list(
         "user_id", "user__name", "user__is_waiting", "name_hash", "since", "until"
     )
-    present = User.objects.filter(folded_name__in=folded_names).values_list(
+    present = User.objects.filter(folded_name__in=long_list(folded_names)).values_list(
         "id", "name", "is_waiting", "folded_name", Coalesce("renamed_at", "created_at"), Value(None, DateTimeField())
     )
     holders = {}

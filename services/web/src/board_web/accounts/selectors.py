@@ -10,6 +10,7 @@ from cachetools import TTLCache
 from django.db.models import Case, Q, QuerySet, Value, When
 from django.db.models.functions import Coalesce
 from django.utils import timezone
+from servicekit.db.long_lists import long_list
 
 from board_web.accounts import past_names
 from board_web.accounts.models import Departure, User
@@ -80,10 +81,11 @@ def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
         people = {user_id: _known[user_id] for user_id in ids if user_id in _known}
     if new_ids := ids - people.keys():
         new_people = dict.fromkeys(new_ids, Person(None))
+        wanted = long_list(new_ids)
         # Deleted accounts get constant columns (name, is_staff, picture), so that one UNION reads both tables.
-        departures = Departure.objects.filter(user_id__in=new_ids).values_list("user_id", Value(LEFT), Value(False), Value(""))
+        departures = Departure.objects.filter(user_id__in=wanted).values_list("user_id", Value(LEFT), Value(False), Value(""))
         picture = Case(When(is_active(), then="profile__picture_hash"))  # NULL for an inactive account.
-        users = User._base_manager.filter(id__in=new_ids)  # With imported authors, whose names are in a table of their own.
+        users = User._base_manager.filter(id__in=wanted)  # With imported authors, whose names are in a table of their own.
         rows = users.values_list("id", Coalesce("author__name", "name"), "is_staff", picture).union(departures, all=True)
         new_people |= {user_id: Person(name, is_staff, picture_hash or "") for user_id, name, is_staff, picture_hash in rows}
         with _lock:

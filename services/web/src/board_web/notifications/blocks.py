@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 
 from board_rules.blocks import CHANGES_CHANNEL
 from django.db import Error, connection, transaction
+from servicekit.db.long_lists import long_list
 from servicekit.outbox.waking import WakeupListener
 from servicekit.rest.problems import Unavailable
 
@@ -51,7 +52,7 @@ def send(user: User) -> None:
     try:
         noted = list(ChangedBlocks.objects.filter(user=user).values_list("id", flat=True))  # Later changes stay pending.
         service.blocks_set(user, sorted(ids_blocked_by(user)))
-        ChangedBlocks.objects.filter(id__in=noted).delete()
+        ChangedBlocks.objects.filter(id__in=long_list(noted)).delete()
     finally:
         _sending.release()
 

@@ -15,6 +15,7 @@ from cachetools import LRUCache
 from django.conf import settings
 from django.db import OperationalError
 from django.db.models import Q
+from servicekit.db.long_lists import long_list
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
@@ -148,7 +149,8 @@ def _pages(kind: str, owner: User, containing: str | None, page_size: int = PAGE
 
 def note_seen(owner: User, picture_ids: set[str], *, precision: timedelta = SEEN_PRECISION) -> None:
     """Record that these pictures are used in a text of this user. Pictures of other users are ignored."""
-    outdated_rows = Picture.objects.filter(Q(seen_at=None) | Q(seen_at__lt=now() - precision), owner=owner, id__in=picture_ids)
+    is_outdated = Q(seen_at=None) | Q(seen_at__lt=now() - precision)
+    outdated_rows = Picture.objects.filter(is_outdated, owner=owner, id__in=long_list(picture_ids))
     if outdated_rows.exists():
         with write_lock():
             outdated_rows.update(seen_at=now())
