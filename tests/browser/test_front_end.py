@@ -39,8 +39,10 @@ def test_the_example_stays_logged_in_and_shows_live_threads(board: EmbeddedBoard
     expect(posts).to_have_count(10, timeout=TIMEOUT_MS)
     page.get_by_label("Name").fill(name)
     page.get_by_label("Password").fill(PASSWORD)
-    page.get_by_role("button", name="Log in").click()
+    with page.expect_request("**/v1/tokens/refresh") as first_refresh:
+        page.get_by_role("button", name="Log in").click()
     page.get_by_text(f"Logged in as {name}.").wait_for()
+    assert page.evaluate("localStorage.refreshToken") != first_refresh.value.post_data_json["refresh_token"]
     page.reload()
     page.get_by_text(f"Logged in as {name}.").wait_for()
     assert PASSWORD not in page.evaluate("JSON.stringify(localStorage)")

@@ -1,13 +1,16 @@
 """Tests of refresh tokens, of the page that lists them, and of the routes for a member's own account."""
 
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from threading import Barrier
 from typing import Any
 
 import pytest
 from board_web.accounts import expiry, limits, refresh_tokens, resetting, second_factor, services, standing
-from board_web.accounts.models import RefreshToken, User
+from board_web.accounts.models import Departure, RefreshToken, User
 from board_web.personal import leaving
+from django.db import connection
 from django.db.models import F
 from django.test import Client
 from page_visitor import PASSWORD, Visitor
@@ -188,3 +191,115 @@ def test_a_new_secret_key_ends_the_refresh_tokens(mina: User, settings: Any) -> 
     app = log_in()
     settings.SECRET_KEY = "the key after a leak"
     assert refresh(app).status_code == 401
+
+
+def let_grace_pass() -> None:
+    RefreshToken.objects.update(last_used_at=F("last_used_at") - timedelta(seconds=refresh_tokens.GRACE_SECONDS))
+
+
+def rotate(app: Json) -> Json:
+    """Refresh, and let the grace period of the sent token end."""
+    successor = refresh(app).json()
+    assert successor["refresh_token"] != app["refresh_token"]
+    let_grace_pass()
+    return successor
+
+
+def test_a_fixed_token_stays_the_same(mina: User) -> None:
+    app = log_in()
+    for _ in range(3):
+        assert refresh(app).json().keys() == {"id", "name", "token", "expires_at"}
+        let_grace_pass()
+
+
+@pytest.mark.parametrize("rotations", [1, 5])
+def test_a_replaced_token_logs_out_its_app_and_no_other(mina: User, rotations: int) -> None:
+    copied = newest = log_in(rotate_refresh_token=True)
+    tablet = log_in(rotate_refresh_token=True)
+    for _ in range(rotations):
+        newest = rotate(newest)
+    assert RefreshToken.objects.count() == 2
+    assert refresh(copied).json()["code"] == "refresh_token_invalid"
+    assert refresh(newest).status_code == client_of(newest).get("/v1/accounts/me").status_code == 401
+    assert client_of(refresh(tablet).json()).get("/v1/accounts/me").status_code == 200
+
+
+def test_a_retry_and_a_second_tab_get_the_same_successor(mina: User) -> None:
+    first = log_in(rotate_refresh_token=True)
+    second = refresh(first).json()
+    rotated_at = RefreshToken.objects.get().last_used_at
+    assert {refresh(app).json()["refresh_token"] for app in (first, second, first)} == {second["refresh_token"]}
+    assert RefreshToken.objects.get().last_used_at == rotated_at  # Otherwise a thief could prolong the grace period.
+    let_grace_pass()
+    assert refresh(second).status_code == 201
+    assert refresh(first).status_code == 401  # The new grace period is only for the second token.
+
+
+def test_concurrent_refreshes_agree(mina: User) -> None:
+    app, start = log_in(rotate_refresh_token=True), Barrier(4)
+
+    def refresh_in_thread(_: int) -> str:
+        start.wait()
+        try:
+            return refresh(app).json()["refresh_token"]
+        finally:
+            connection.close()
+
+    with ThreadPoolExecutor(start.parties) as threads:
+        for rotation in range(1, 6):
+            [successor] = set(threads.map(refresh_in_thread, range(start.parties)))
+            assert RefreshToken.objects.get().rotation == rotation
+            app = {"refresh_token": successor}
+            let_grace_pass()
+
+
+def test_no_other_token_can_be_made_from_a_rotating_one(mina: User) -> None:
+    app = log_in(rotate_refresh_token=True)
+    secret, _, signature = app["refresh_token"].split(".")
+    assert secret[:8] not in str(list(RefreshToken.objects.values()))
+    for made_up in (secret, f"{secret}.1", f"{secret}.1.{signature}", f"{secret}.0.é", ".."):
+        assert refresh({"refresh_token": made_up}).status_code == 401, made_up
+    assert refresh(app).status_code == 201
+
+
+def test_a_rotating_token_survives_a_restore_of_an_earlier_row(mina: User) -> None:
+    first = log_in(rotate_refresh_token=True)
+    third = rotate(rotate(first))
+    RefreshToken.objects.update(rotation=0)
+    rotate(third)
+    assert refresh(first).status_code == 401
+
+
+@pytest.mark.parametrize("ending", ["log-out", "new password", "idleness"])
+def test_a_rotating_token_ends_like_a_fixed_one(mina: User, ending: str) -> None:
+    first = log_in(rotate_refresh_token=True)
+    second = rotate(first)
+    endings = {
+        "log-out": lambda: post("tokens/revoke", refresh_token=first["refresh_token"]),
+        "new password": lambda: change_password(mina),
+        "idleness": lambda: let_days_pass(refresh_tokens.IDLE_DAYS),
+    }
+    endings[ending]()
+    assert refresh(second).status_code == 401
+
+
+def leave(app: Json, password: str = PASSWORD) -> Any:
+    return client_of(app).post("/v1/accounts/me/deletion", {"password": password}, "application/json")
+
+
+def test_an_account_is_deleted_by_the_rules_of_the_page(mina: User) -> None:
+    app = log_in()
+    assert post("accounts/me/deletion", password=PASSWORD).status_code == 401
+    assert refusal(leave(app, "wrong")) == (403, "password", "wrong_password")
+    assert refusal(leave(app)) == (409, "name", "last_staff")
+    services.account_create(name="jun", password=PASSWORD, is_staff=True)
+    assert leave(app).status_code == 204
+    assert [user.name for user in User.objects.all()] == ["jun"]
+    assert Departure.objects.get().user_id == int(app["id"])
+    assert refresh(app).status_code == 401
+
+
+def test_guessing_the_password_of_a_deletion_is_limited(mina: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "PER_NAME_AND_NETWORK", 1)
+    app = log_in()
+    assert [leave(app, password).status_code for password in ("wrong", PASSWORD)] == [403, 429]

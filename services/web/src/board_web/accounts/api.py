@@ -51,6 +51,9 @@ class LogInInput(serializers.Serializer[Any]):
     password = StringField(min_length=1, max_length=services.PASSWORD_MAX, trim_whitespace=False)
     code: Any = StringField(required=False, allow_blank=True, max_length=second_factor.CODE_MAX, help_text="Of a second factor.")
     stay_logged_in = BooleanField(required=False, help_text="Whether the response also has a `refresh_token`.")
+    rotate_refresh_token = BooleanField(
+        required=False, help_text="With `stay_logged_in`: whether refreshing replaces the refresh token, which exposes a theft."
+    )
     app_name = TextField(
         required=False,
         allow_blank=True,
@@ -60,7 +63,8 @@ class LogInInput(serializers.Serializer[Any]):
 
     def credentials(self) -> dict[str, Any]:
         """Return the validated fields without those about staying logged in."""
-        return {name: value for name, value in self.validated_data.items() if name not in ("stay_logged_in", "app_name")}
+        about_staying = ("stay_logged_in", "rotate_refresh_token", "app_name")
+        return {name: value for name, value in self.validated_data.items() if name not in about_staying}
 
 
 class SignUpInput(LogInInput):
@@ -79,7 +83,8 @@ class TokenOutput(serializers.Serializer[Any]):
     expires_at = TimeField()
     refresh_token = serializers.CharField(
         required=False,
-        help_text=f"Only with `stay_logged_in`. Keep it secret. It ends after {refresh_tokens.IDLE_DAYS} days without use.",
+        help_text="Only with `stay_logged_in`, or for a refresh token that rotates. Keep it secret. "
+        f"It ends after {refresh_tokens.IDLE_DAYS} days without use.",
     )
 
 
@@ -153,18 +158,21 @@ class TokensView(_AnonymousView):
 class RefreshView(_AnonymousView):
     @extend_schema(request=RefreshTokenInput, responses={201: TokenOutput})
     def post(self, request: Request) -> Response:
-        """Get a new token for a refresh token. The refresh token stays the same, and is not in the response.
+        """Get a new token for a refresh token. A fixed refresh token stays the same, and is not in the response.
+
+        If you logged in with `rotate_refresh_token`, store the response's `refresh_token` in place of the one you sent. That one
+        works for another minute. Sending it later logs the app out, because somebody must have copied it.
 
         After a 401 with the code `refresh_token_invalid`, the member has to log in again.
         """
         given = RefreshTokenInput(data=request.data)
         given.is_valid(raise_exception=True)
         try:
-            user = refresh_tokens.use(given.validated_data["refresh_token"])
+            user, next_token = refresh_tokens.redeem(given.validated_data["refresh_token"])
         except refresh_tokens.InvalidToken as error:
-            problem = "the refresh token is unknown, expired or revoked; log in again"
+            problem = "the refresh token is unknown, expired, replaced or revoked; log in again"
             raise AuthenticationFailed(problem, "refresh_token_invalid") from error
-        return _token(user)
+        return _token(user, next_token)
 
 
 class RevokeView(_AnonymousView):
@@ -189,7 +197,8 @@ def weak_password(field: str, error: ValidationError) -> FieldForbidden:
 def _logged_in(user: User, given: LogInInput) -> Response:
     if not given.validated_data.get("stay_logged_in"):
         return _token(user)
-    refresh_token = refresh_tokens.issue(user, given.validated_data.get("app_name", ""))
+    rotates = given.validated_data.get("rotate_refresh_token", False)
+    refresh_token = refresh_tokens.issue(user, given.validated_data.get("app_name", ""), rotates=rotates)
     return _token(user, refresh_token)
 
 

@@ -139,6 +139,7 @@ class RefreshToken(models.Model):
     app_name = models.CharField(max_length=APP_NAME_MAX)
     created_at = models.DateTimeField()
     last_used_at = models.DateTimeField()
+    rotation = models.PositiveIntegerField(db_default=0)  # The number of the newest token, if the app's tokens rotate.
 
     class Meta:
         db_table = "account_refresh_token"

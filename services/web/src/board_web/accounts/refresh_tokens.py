@@ -2,8 +2,12 @@
 
 A refresh token is valid only for the account's token generation in which it was issued. So whatever revokes the access tokens
 (see `revoking`) also ends it: a new password, a suspension, a change of the second factor, or the loss of staff rights.
+
+A token is either fixed, or rotates (ADR 0209): using it returns its successor, and using it again later ends the log-in, because
+two parties must have it then (RFC 9700). Either kind takes one row for each log-in.
 """
 
+import logging
 import secrets
 from contextlib import suppress
 from datetime import timedelta
@@ -15,9 +19,13 @@ from servicekit.rest.problems import NotFound
 
 from board_web.accounts import events, standing
 from board_web.accounts.models import RefreshToken, User
+from board_web.accounts.token_chains import Link
 
+log = logging.getLogger(__name__)
 PER_ACCOUNT_MAX = 20
 IDLE_DAYS = 90
+# For this long after a rotation, the replaced token still works, for a second tab or the retry after a lost response.
+GRACE_SECONDS = 60
 _RANDOM_BYTES = 32
 _LAST_USE_PRECISION = timedelta(minutes=1)  # An app that refreshes in a loop must not cause a write each time.
 
@@ -31,12 +39,13 @@ def of(user: User) -> QuerySet[RefreshToken]:
     return user.refresh_tokens.filter(_is_valid()).order_by("-last_used_at", "-id")
 
 
-def issue(user: User, app_name: str = "") -> str:
+def issue(user: User, app_name: str = "", *, rotates: bool = False) -> str:
     """Return a new refresh token for a user who has just logged in.
 
     At PER_ACCOUNT_MAX, it replaces the least recently used one. Raises NotFound if the account is deleted.
     """
-    token = secrets.token_urlsafe(_RANDOM_BYTES)
+    secret = secrets.token_urlsafe(_RANDOM_BYTES)
+    token = Link(secret, 0).token if rotates else secret
     # This is read before the account is reloaded, so that a log-in does not survive a concurrent change of the password.
     generation = user.token_generation
     account = User(id=user.id)
@@ -49,11 +58,21 @@ def issue(user: User, app_name: str = "") -> str:
     return token
 
 
+def redeem(token: str) -> tuple[User, str | None]:
+    """Return the token's owner, and the token to use next time, or None for a fixed one. Raises InvalidToken."""
+    link = Link.parse(token)
+    if link is None:
+        return use(token), None
+    stored = _find(token)
+    successor = Link(link.secret, _rotate(stored, link.number))
+    return stored.user, successor.token
+
+
 def use(token: str) -> User:
-    """Return the token's owner, and restart its idle time. Raises InvalidToken if it is not valid."""
-    stored = RefreshToken.objects.select_related("user").filter(_is_valid(), digest=_digest(token)).first()
-    if stored is None or not stored.user.is_active:
+    """Return the owner of a fixed token, and restart its idle time. Raises InvalidToken if it is not a valid one."""
+    if Link.parse(token) is not None:
         raise InvalidToken
+    stored = _find(token)
     if abs(now() - stored.last_used_at) >= _LAST_USE_PRECISION:  # The difference is negative if the clock was set back.
         RefreshToken.objects.filter(id=stored.id).update(last_used_at=now())
     return stored.user
@@ -84,6 +103,31 @@ def delete_expired() -> None:
     _delete_in_all_accounts(~_is_valid())
 
 
+def _find(token: str) -> RefreshToken:
+    stored = RefreshToken.objects.select_related("user").filter(_is_valid(), digest=_digest(token)).first()
+    if stored is None or not stored.user.is_active:
+        raise InvalidToken
+    return stored
+
+
+def _rotate(stored: RefreshToken, number: int) -> int:
+    """Return the number of the token that follows token `number`. If that was replaced, end the log-in and raise InvalidToken."""
+    # The difference is negative if another replica's clock is ahead.
+    is_in_grace = stored.rotation > 0 and abs(now() - stored.last_used_at) < timedelta(seconds=GRACE_SECONDS)
+    # The newest token does not rotate during the grace period either, so a slow tab is never two tokens behind.
+    if is_in_grace and number in (stored.rotation - 1, stored.rotation):
+        return stored.rotation
+    if number < stored.rotation:
+        log.warning("a replaced refresh token of account %d was used again, so its app is logged out", stored.user_id)
+        with suppress(NotFound):
+            revoke(stored.user, stored.id)
+        raise InvalidToken
+    # The number exceeds the stored one after a backup was restored. Of concurrent requests only the first updates the row, and
+    # all return the same successor.
+    RefreshToken.objects.filter(id=stored.id, rotation__lte=number).update(rotation=number + 1, last_used_at=now())
+    return number + 1
+
+
 def _is_valid() -> Q:
     return Q(generation=F("user__token_generation"), last_used_at__gt=now() - timedelta(days=IDLE_DAYS))
 
@@ -108,4 +152,7 @@ def _delete(user: User, condition: Q) -> None:
 
 def _digest(token: str) -> str:
     """Hash a token with the secret key, so that a new key ends it, like a session. With 256 random bits, a fast hash is safe."""
+    if link := Link.parse(token):
+        # All tokens of a chain find the same row. With another salt, their secret alone is no fixed token.
+        return salted_hmac("chain of refresh tokens", link.secret, algorithm="sha256").hexdigest()
     return salted_hmac("refresh token", token, algorithm="sha256").hexdigest()

@@ -79,6 +79,7 @@ def _bodies(ids: Ids) -> dict[str, Json]:
         "tokens_revoke_create": {"refresh_token": "your-refresh-token"},
         "accounts_me_name_update": {"name": "your-new-name", "password": "password"},
         "accounts_me_password_update": {"password": "your-password", "new_password": "password"},
+        "accounts_me_deletion_create": {"password": "your-password"},
         "notifications_read_create": {},
         "notifications_seen_create": {},
         "thread_read": {},

@@ -1,5 +1,6 @@
-"""The REST API for a member's own account: reading it, changing its name and password, and downloading all its data."""
+"""The REST API for a member's own account: reading it, changing its name and password, downloading its data, and deleting it."""
 
+from contextlib import suppress
 from typing import Any
 
 from django.core.exceptions import ValidationError
@@ -12,13 +13,13 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest.fields import IdField, StringField, TimeField
-from servicekit.rest.problems import FieldForbidden
+from servicekit.rest.problems import FieldForbidden, NotFound
 
 from board_web.accounts import limits, renaming, second_factor, services
 from board_web.accounts.api import NameField, weak_password
 from board_web.accounts.callers import account_of
 from board_web.accounts.models import User
-from board_web.personal import export
+from board_web.personal import export, leaving
 from board_web.personal.export_schema import ExportOutput
 
 
@@ -44,6 +45,10 @@ class NameChangeInput(_ConfirmedInput):
 
 class PasswordChangeInput(_ConfirmedInput):
     new_password = StringField(min_length=8, max_length=services.PASSWORD_MAX, trim_whitespace=False)
+
+
+class AccountDeletionInput(_ConfirmedInput):
+    pass
 
 
 class _OwnView(APIView):
@@ -96,6 +101,24 @@ class PasswordView(_OwnView):
             services.password_change(account_of(request), **given.validated_data, address=request.META["REMOTE_ADDR"])
         except ValidationError as error:
             raise weak_password("new_password", error) from error
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+
+class DeletionView(_OwnView):
+    # This is a POST, because the password needs a body, which many clients and proxies drop from a DELETE.
+    @extend_schema(request=AccountDeletionInput, responses={204: None})
+    def post(self, request: Request) -> Response:
+        """Delete your account, with its posts, comments, likes and votes. **This cannot be undone.**
+
+        A post with other members' comments stays as an empty post. All your tokens end, so a retry gets 401 or 404. The codes in
+        `errors` are `wrong_password` (403), which counts as a failed log-in, and `last_staff` (409).
+        """
+        given = AccountDeletionInput(data=request.data)
+        given.is_valid(raise_exception=True)
+        user = account_of(request)
+        services.confirm_password(user, password=given.validated_data["password"], address=request.META["REMOTE_ADDR"])
+        with suppress(NotFound):  # A concurrent request has deleted it.
+            leaving.account_delete(user, by=user)
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 

@@ -38,4 +38,5 @@ urlpatterns = [
     path("v1/accounts/me/name", declare(Rule.OWN, api.NameView.as_view()), name="api-name"),
     path("v1/accounts/me/password", declare(Rule.OWN, api.PasswordView.as_view()), name="api-password"),
     path("v1/accounts/me/data", declare(Rule.OWN, api.DataView.as_view()), name="api-data"),
+    path("v1/accounts/me/deletion", declare(Rule.OWN, api.DeletionView.as_view()), name="api-deletion"),
 ]
