@@ -56,6 +56,7 @@ services:
       # Tells the cookies of a second board from those of the first on the same machine.
       BOARD_COOKIE_SUFFIX: ${BOARD_COOKIE_SUFFIX:-${BOARD_NUMBER:-}}
       BOARD_CACHE: ${BOARD_CACHE:-}
+      BOARD_CHANGE_STREAMS: ${BOARD_CHANGE_STREAMS:-}
       BOARD_CORS_ORIGINS: ${BOARD_CORS_ORIGINS:-}
       BOARD_READING: ${BOARD_READING:-}
       READING_CHECKS: strict

@@ -51,6 +51,7 @@ def run(arguments: argparse.Namespace) -> int:
         ) from error
     if archive.missing:
         terminal.say(f"warning: {uploads.describe_missing(archive.missing)}; {uploads.LOSS_REMEDY}")
+    terminal.say("log-outs and password changes since the backup are undone; members can log out lost devices at /settings/apps")
     terminal.say("if staff have set a mail server on the settings page, mail is paused until they save it again")
     terminal.say(f"restored the backup of {archive.created}; start the board with")
     for line in deployment().start_after_restore():

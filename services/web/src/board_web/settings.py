@@ -114,6 +114,9 @@ LOW_MEMORY = sys.argv[1:2] == ["all_in_one"]  # That command is for machines wit
 # Whether responses are cached. In debug mode a saved template or view must show at once.
 RESPONSE_CACHE = environment.choice("BOARD_CACHE", ("ON", "OFF"), "ON") == "ON" and not DEBUG
 
+# How many streams of /v1/changes one process of web serves at once.
+CHANGE_STREAMS_MAX = environment.whole_number("BOARD_CHANGE_STREAMS", 100, smallest=1, largest=10_000)
+
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
 POPULAR_URL = environment.url("POPULAR_URL", ("http", "https"), "http://127.0.0.1:8003")

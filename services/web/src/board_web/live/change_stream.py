@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http import HTTPStatus
 
+from django.conf import settings
 from django.core.handlers.wsgi import WSGIRequest
 from rest_framework.exceptions import APIException
 from rest_framework.request import Request
@@ -25,7 +26,7 @@ from board_web.live.api import EVENT_STREAM, LAST_EVENT_ID
 from board_web.live.event_history import Listener, history
 
 PATH = "/v1/changes"
-STREAMS_MAX = 100
+STREAMS_MAX: int = settings.CHANGE_STREAMS_MAX
 STREAMS_PER_CLIENT_MAX = 20
 _CHECK_SECONDS = 3.0  # How often the rights of an idle stream are checked.
 _PAUSE_SECONDS = 0.25  # The least time between two batches, which bounds a stream's cost on a busy board.
@@ -56,7 +57,7 @@ async def serve(application: Application, scope: Scope, receive: Receive, send: 
         problem = f"a client may have {STREAMS_PER_CLIENT_MAX} open streams; close one"
         await _refuse(send, HTTPStatus.TOO_MANY_REQUESTS, "throttled", problem)
     elif len(history.listeners) >= STREAMS_MAX:
-        problem = "the server has too many open streams; try again later, or poll with Accept: application/json"
+        problem = f"all {STREAMS_MAX} streams (BOARD_CHANGE_STREAMS) are in use; try later, or poll with Accept: application/json"
         await _refuse(send, HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", problem)
     else:
         await _Stream(request, Listener(client), send).run(stream_headers, receive)

@@ -17,7 +17,7 @@ from servicekit.runtime.processes import bound
 from board_web.server.application import web
 
 log = logging.getLogger(__name__)
-CONNECTIONS_MAX = 800
+CONNECTIONS_MAX: int = 700 + settings.CHANGE_STREAMS_MAX  # More streams must not take the connections of other requests.
 BACKLOG = 512
 GONE_MS = 60_000  # A client that acknowledges nothing for this long is disconnected. Linux's default is a quarter of an hour.
 STOP_TIMEOUT_SECONDS = 6
