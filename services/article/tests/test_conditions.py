@@ -1,11 +1,14 @@
 """Conditional and repeated requests: `If-Match`, `If-None-Match`, and retries of an edit."""
 
+from datetime import timedelta
 from functools import partial
 from typing import Any
 
 import pytest
 from article.models import Article
 from at_once import at_once
+from django.utils import timezone
+from django.utils.http import http_date
 from service_suite import client_of
 from servicekit.testing import published
 
@@ -39,10 +42,10 @@ def test_old_etag_neither_overwrites_nor_deletes_a_correction(route: str) -> Non
 
 
 @on_sqlite
-def test_if_match_takes_a_list_or_a_star_and_only_strong_etags_of_this_article() -> None:
+def test_if_match_takes_a_list_or_a_star_and_only_etags_of_this_article() -> None:
     path, etag = write()
     _, other_etag = write()
-    for wrong in (f"W/{etag}", etag.strip('"'), other_etag, "", '"*"'):
+    for wrong in (f"W/{other_etag}", etag.strip('"'), other_etag, "", '"*"'):
         assert edit(path, "May", {"If-Match": wrong}).status_code == 412, wrong
     assert edit(path, "May", {"If-Match": f'"a,b", {other_etag} ,{etag}'}).status_code == 200
     assert edit(path, "June", {"If-Match": "*"}).status_code == 200
@@ -110,3 +113,71 @@ def test_retry_of_a_saved_edit_succeeds_after_a_lock() -> None:
     edit(path, "May", {"Idempotency-Key": "one"})
     Article.objects.update(locked=True)
     assert [edit(path, "May", {"Idempotency-Key": key}).status_code for key in ("one", "two", "two")] == [200, 403, 403]
+
+
+@on_sqlite
+@pytest.mark.parametrize("marked", ['W/"{}"', '"{}-gzip"', '"{}-zstd"'])
+def test_the_marks_of_a_compressing_proxy_are_ignored(marked: str) -> None:
+    path, etag = write()
+    condition = {"If-Match": marked.format(etag.strip('"'))}
+    assert [edit(path, month, condition).status_code for month in ("May", "June")] == [200, 412]
+
+
+@on_sqlite
+@pytest.mark.parametrize("route", ["hidden", "locked", "pinned", "board", "likes/me"])
+def test_routes_below_an_article_take_its_etag(route: str) -> None:
+    path, old_etag = write()
+    new_etag = edit(path, "May")["ETag"]
+    client_of(OTHER).put(f"{path}/likes/me")
+    staff = client_of(STAFF, staff=True)
+    put = partial(staff.put, f"{path}/{route}", {"reason": "spam", "board_id": "2"}, JSON)
+    before = staff.get(path).json()
+    assert put(headers={"If-Match": old_etag}).status_code == put(headers={"If-None-Match": "*"}).status_code == 412
+    assert staff.get(path).json() == before
+    assert put(headers={"If-Match": new_etag}).status_code == 200
+    assert staff.get(path).json() != before
+
+
+@on_sqlite
+def test_if_none_match_is_evaluated_on_writes() -> None:
+    path, etag = write()
+    assert edit(path, "May", {"If-None-Match": "*"}).status_code == 412
+    assert client_of(AUTHOR).delete(path, headers={"If-None-Match": f'"other", W/{etag}', "If-Match": etag}).status_code == 412
+    assert edit(path, "May", {"If-None-Match": '"other"', "Prefer": "handling=strict"}).status_code == 200
+    assert edit("/v1/articles/1", "May", {"If-None-Match": "*"}).status_code == 404
+
+
+@on_sqlite
+def test_if_unmodified_since_is_evaluated_unless_there_is_if_match() -> None:
+    path, _ = write()
+    Article.objects.update(modified_at=timezone.now() - timedelta(hours=1))
+    modified_at = Article.objects.get().modified_at.timestamp()
+    assert edit(path, "May", {"If-Unmodified-Since": "yesterday"}).status_code == 400
+    assert edit(path, "May", {"If-Unmodified-Since": http_date(modified_at - 1)}).status_code == 412
+    condition = {"If-Unmodified-Since": http_date(modified_at)}
+    etag = edit(path, "May", condition)["ETag"]
+    assert edit(path, "June", condition).status_code == 412
+    assert edit(path, "June", condition | {"If-Match": etag}).status_code == 200
+
+
+@pytest.mark.ci
+def test_only_one_of_concurrent_edits_with_the_same_date_succeeds() -> None:
+    path, _ = write()
+    Article.objects.update(modified_at=timezone.now() - timedelta(hours=1))
+    condition = {"If-Unmodified-Since": http_date(Article.objects.get().modified_at.timestamp())}
+    statuses = []
+
+    def edit_once(number: int) -> None:
+        statuses.append(edit(path, f"Edit {number}", condition).status_code)
+
+    at_once([partial(edit_once, number) for number in range(4)])
+    assert sorted(statuses) == [200, 412, 412, 412]
+
+
+@on_sqlite
+def test_a_condition_reveals_nothing_about_a_hidden_article() -> None:
+    path, etag = write()
+    client_of(STAFF, staff=True).put(f"{path}/hidden", {"reason": "spam"}, JSON)
+    status = client_of(OTHER).get(path).status_code
+    assert status in (403, 404)
+    assert client_of(OTHER).put(f"{path}/likes/me", headers={"If-Match": etag}).status_code == status

@@ -26,6 +26,7 @@ MIDDLEWARE = [
     "servicekit.rest.cors.CorsMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.common.CommonMiddleware",
+    "servicekit.rest.conditions.ConditionsMiddleware",
     "servicekit.rest.unknown_names.UnknownNamesMiddleware",
 ]
 # These warnings of `manage.py check --deploy` do not apply to a JSON API with tokens: it has no page to be framed (W002), and no
@@ -68,6 +69,7 @@ CORS_ALLOW_HEADERS = [
     "idempotency-key",
     "if-match",
     "if-none-match",
+    "if-unmodified-since",
     "last-event-id",
     "prefer",
     "traceparent",

@@ -74,6 +74,7 @@ MIDDLEWARE = [
     "board_web.pages.proxy_problems.ProxyProblemsMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "board_web.pages.middleware.TextGZipMiddleware",
+    "servicekit.rest.conditions.ConditionsMiddleware",
     "django.middleware.http.ConditionalGetMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.locale.LocaleMiddleware",

@@ -3,6 +3,9 @@
 An ETag has two hashes, `"VERSION-BODY"`. `If-None-Match` compares both, so a cached response is reused only while all of it is
 right. `If-Match` compares the first. So an edit does not fail because a count has changed, and the service that owns the object
 accepts the ETag of a read model, whose response has other fields (ADR 0189).
+
+A proxy that compresses a response changes its ETag: nginx puts `W/` before it, and Caddy appends the encoding. Both still name
+the same version, so conditions on writes ignore these marks (ADR 0209).
 """
 
 import hashlib
@@ -22,10 +25,11 @@ from servicekit.envelope import format_time
 from servicekit.rest.problems import CONTENT_TYPE
 
 _HASH_LENGTH = 16
-_STRONG_ETAG = re.compile('"(?P<version>[0-9a-f]+)-[0-9a-f]+"')
+_ETAG = re.compile('(?:W/)?"(?P<value>[^"]*?)(?:-(?:gzip|zstd|br|deflate))?"')
+_TWO_HASHES = re.compile(f"(?P<version>[0-9a-f]{{{_HASH_LENGTH}}})-[0-9a-f]+")
 _ANY = "*"
 
-# These describe the headers and the refusal in the OpenAPI document.
+# These describe the headers and the refusal in the OpenAPI document. A view that declares IF_MATCH must call `require_match`.
 ETAG = OpenApiParameter(
     "ETag", str, OpenApiParameter.HEADER, description="For `If-Match` and `If-None-Match`.", response=[200, 201]
 )
@@ -79,11 +83,22 @@ def respond(request: Request, body: Mapping[str, Any], status_code: int = status
 
 def if_match_of(request: Request) -> str | None:
     """Return the request's header `If-Match`, or None if it has none."""
-    return request.headers.get("If-Match")
+    if_match: str | None = request.META.get("HTTP_IF_MATCH")  # `conditions` may have set it after `headers` was cached.
+    return if_match
+
+
+def names_response(condition: str, etag: str) -> bool:
+    """Return whether the value of a conditional header is `*`, or lists `etag`, which is empty if there is none."""
+    return condition == _ANY or not _values_in(condition).isdisjoint(_values_in(etag))
+
+
+def names_version(condition: str, etag: str) -> bool:
+    """Like `names_response`, but also accept the ETag of any other response with the same version of the object."""
+    return names_response(condition, etag) or not _versions_in(condition).isdisjoint(_versions_in(etag))
 
 
 def require_match(if_match: str | None, current: Versioned) -> None:
-    """Raise PreconditionFailed unless `if_match` is None, is `*`, or lists a strong ETag of the object's current version.
+    """Raise PreconditionFailed unless `if_match` is None, is `*`, or lists an ETag of the object's current version.
 
     Call it under the object's lock, and after the checks of permission, whose errors take precedence (RFC 9110, 13.2.1).
     """
@@ -91,12 +106,22 @@ def require_match(if_match: str | None, current: Versioned) -> None:
         return
     modified_at = format_time(current.modified_at) if current.modified_at is not None else None
     version_hash = _version_hash(current.id, current.version, modified_at)
-    matches = (_STRONG_ETAG.fullmatch(etag.strip()) for etag in if_match.split(","))
-    if not any(match["version"] == version_hash for match in matches if match is not None):
+    if version_hash not in _versions_in(if_match):
         raise PreconditionFailed(
             f"If-Match has no ETag of the current version ({current.version}) of {current.id}; "
-            "GET the post or comment itself, not a thread or list, and send that response's ETag with its quotes and without W/"
+            "GET the post or comment itself, not a thread or list, and send that response's ETag with its quotes"
         )
+
+
+def _values_in(etags: str) -> set[str]:
+    """Return what stands between the quotes of each ETag in a list, without a proxy's marks."""
+    matches = (_ETAG.fullmatch(etag.strip()) for etag in etags.split(","))
+    return {match["value"] for match in matches if match is not None}
+
+
+def _versions_in(etags: str) -> set[str]:
+    matches = map(_TWO_HASHES.fullmatch, _values_in(etags))
+    return {match["version"] for match in matches if match is not None}
 
 
 def _version_hash(object_id: int | str, version: int, modified_at: str | None) -> str:

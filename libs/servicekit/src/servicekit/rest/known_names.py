@@ -24,6 +24,7 @@ class Operation:
 
     parameters: tuple[str, ...]
     body: BaseSerializer[Any] | None  # None if the body is a file, or JSON of any shape.
+    takes_if_match: bool = False
 
 
 @lru_cache(OPERATIONS_CACHED_MAX)
@@ -33,7 +34,7 @@ def operation_of(view_function: Callable[..., Any], method: str) -> Operation | 
         schema = _schema_of(view_function, "GET" if method == "HEAD" else method)
         if schema is None:
             return None
-        return Operation(_parameters(schema), _body(schema))
+        return Operation(_parameters(schema), _body(schema), _takes_if_match(schema))
     except Exception:
         # This calls methods of the view, which may need a real request. Such a view must keep working.
         log.warning("unknown names are not reported for %s of %r", method, view_function, exc_info=True)
@@ -74,6 +75,11 @@ def _parameters(schema: AutoSchema) -> tuple[str, ...]:
         if helper_class is not None:
             names += [parameter["name"] for parameter in helper_class().get_schema_operation_parameters(view)]
     return tuple(names)
+
+
+def _takes_if_match(schema: AutoSchema) -> bool:
+    parameters = (declared for declared in schema.get_override_parameters() if isinstance(declared, OpenApiParameter))
+    return any(parameter.name.lower() == "if-match" for parameter in parameters)
 
 
 def _body(schema: AutoSchema) -> BaseSerializer[Any] | None:
