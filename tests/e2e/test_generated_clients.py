@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from npm_packages import NPM_INSTALL
+from npm_packages import NPM_INSTALL, OPENAPI_TYPESCRIPT, TYPESCRIPT
 from running_board import EmbeddedBoard, given_board
 from waiting import wait_until
 from wheels import install_into, must
@@ -20,7 +20,6 @@ pytestmark = [
     pytest.mark.skipif(given_board() is not None, reason="the board that runs may have its owner's services"),
     pytest.mark.timeout(600),  # the first test also starts the board
 ]
-NPM_PACKAGES = ("openapi-typescript@7.13.0", "typescript@5.9.3")
 HERE = Path(__file__).parent
 # The generated Python client, used against the board whose address is the argument.
 PYTHON_PROGRAM = """
@@ -114,7 +113,7 @@ def test_every_operation_of_the_typescript_client_is_typed(
 ) -> None:
     if shutil.which("npm") is None:
         pytest.skip("there is no Node.js; on Debian and Ubuntu: apt-get install nodejs npm")
-    must(tmp_path, *NPM_INSTALL, f"--prefix={tmp_path}", *NPM_PACKAGES)
+    must(tmp_path, *NPM_INSTALL, f"--prefix={tmp_path}", OPENAPI_TYPESCRIPT, TYPESCRIPT)
     must(tmp_path, tmp_path / "node_modules/.bin/openapi-typescript", document_file, "--output", "board.d.ts")
     checks = []
     for name, operation in operations.items():
