@@ -56,6 +56,11 @@ def test_if_match_takes_the_etag_of_a_compressed_response(proxy: Proxy, own_boar
     assert send("DELETE", path, etag=edited.headers["ETag"]).status_code == 204
 
 
+def new_thread(board: EmbeddedBoard) -> dict[str, str]:
+    post_id = board.post()["id"]
+    return {"article_id": post_id, "comment_id": board.comment(post_id)["id"]}
+
+
 @pytest.mark.parametrize(
     "condition", [{"If-Match": '"outdated"'}, {"If-None-Match": "*"}, {"If-Unmodified-Since": "Sat, 01 Jan 2000 00:00:00 GMT"}]
 )
@@ -63,18 +68,26 @@ def test_no_write_succeeds_with_a_false_condition(own_board: EmbeddedBoard, cond
     wait_until(lambda: "x-missing-services" not in own_board.page("/api/openapi.json"), "a document with every service")
     url = own_board.urls["web"]
     paths = requests.get(f"{url}/api/openapi.json", timeout=ANSWER_TIMEOUT_SECONDS).json()["paths"]
-    post_id = own_board.post()["id"]
-    ids = {"article_id": post_id, "comment_id": own_board.comment(post_id)["id"]}
-    headers = {"Authorization": f"Bearer {own_board.staff_token()}", **condition}
+    staff = {"Authorization": f"Bearer {own_board.staff_token()}"}
+
+    def send(method: str, template: str, ids: dict[str, str], headers: dict[str, str]) -> requests.Response:
+        path = re.sub(r"\{(\w+)\}", lambda name: ids.get(name[1], "1"), template)
+        body = {"content": "Changed", "reason": "spam", "board_id": "2"}
+        return requests.request(method, url + path, json=body, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS)
+
+    # A decision that changes nothing succeeds as a retry. So each DELETE gets a text with something to undo.
+    plain, decided = new_thread(own_board), new_thread(own_board)
+    for template in paths:
+        if template.endswith(("/hidden", "/locked", "/pinned")):
+            send("put", template, decided, staff).raise_for_status()
     writes = [(method, path) for path, methods in paths.items() for method in methods if method != "get"]
     assert len(writes) > 40
     unconditional = []
     for method, template in writes:
-        path = re.sub(r"\{(\w+)\}", lambda name: ids.get(name[1], "1"), template)
-        body = {"content": "Changed", "reason": "spam", "board_id": "2"}
-        response = requests.request(method, url + path, json=body, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS)
+        response = send(method, template, decided if method == "delete" else plain, staff | condition)
         # Other refusals may take precedence, but a 400 must be about the condition and not about the body.
         is_refused = response.status_code in (403, 404, 412) or (response.status_code == 400 and "If-Unmodified" in response.text)
         if not is_refused:
             unconditional.append((method, template, response.status_code))
+    send("delete", "/v1/articles/{article_id}", decided, staff)  # A board has room for only a few pins.
     assert unconditional == []

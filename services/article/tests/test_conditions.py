@@ -181,3 +181,10 @@ def test_a_condition_reveals_nothing_about_a_hidden_article() -> None:
     status = client_of(OTHER).get(path).status_code
     assert status in (403, 404)
     assert client_of(OTHER).put(f"{path}/likes/me", headers={"If-Match": etag}).status_code == status
+
+
+@on_sqlite
+def test_the_retry_of_a_decision_succeeds_although_it_has_raised_the_version() -> None:
+    path, etag = write()
+    hide = partial(client_of(STAFF, staff=True).put, f"{path}/hidden", {"reason": "spam"}, JSON, headers={"If-Match": etag})
+    assert [hide().status_code, hide().status_code] == [200, 200]

@@ -246,6 +246,8 @@ def test_neither_an_old_etag_nor_a_retry_undoes_a_correction() -> None:
     assert patch(headers={"If-Match": old_etag}).status_code == 412
     assert client(WRITER).delete(path, headers={"If-Match": old_etag}).status_code == 412
     assert patch(headers={"Idempotency-Key": "one"}).json() == corrected.json()
+    hide = partial(client(STAFF).put, f"{path}/hidden", {"reason": "spam"}, JSON)
+    assert [hide(headers={"If-Match": etag}).status_code for etag in (old_etag, corrected["ETag"])] == [412, 200]
     assert client(WRITER).delete(path, headers={"If-Match": corrected["ETag"]}).status_code == 204
 
 

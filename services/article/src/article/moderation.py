@@ -2,13 +2,15 @@
 
 Each function is one transaction. It locks the article, and saves the change, the entry in the moderation log, and an event for
 each of the two. A request that would change nothing is not logged. Every function returns the article, raises PermissionDenied if
-the caller is not staff, and raises NotFound if there is no such article.
+the caller is not staff, and raises NotFound if there is no such article. A change raises PreconditionFailed if `if_match` has
+the ETag of another version.
 """
 
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from django.core.exceptions import PermissionDenied
 from servicekit.outbox import now, publish, unit_of_work
+from servicekit.rest import etags
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict
 
@@ -17,7 +19,7 @@ from article.models import PINNED_MAX, Article, Board
 from article.services import article_for_update, decision_record
 
 
-def article_hide(*, article_id: int, by: Caller, reason: str, hidden: bool | None = None) -> Article:
+def article_hide(*, article_id: int, by: Caller, reason: str, hidden: bool | None = None, if_match: str | None = None) -> Article:
     """Hide an article from everybody but its author and staff, or show it again. To hide, `reason` must not be empty.
 
     If `hidden` is not given, a reason hides the article and an empty reason shows it.
@@ -28,13 +30,14 @@ def article_hide(*, article_id: int, by: Caller, reason: str, hidden: bool | Non
     with unit_of_work():
         article = article_for_update(article_id)
         if article.hidden_reason != hidden_reason:
+            etags.require_match(if_match, article)
             article.hidden_reason = hidden_reason
             _save_version(article, "hidden_reason", decision)
             polls.recount_if_reopened(article)
     return article
 
 
-def article_move(*, article_id: int, by: Caller, board_id: int, reason: str) -> Article:
+def article_move(*, article_id: int, by: Caller, board_id: int, reason: str, if_match: str | None = None) -> Article:
     """Move an article to another board. A pinned article stays pinned there.
 
     Raises FieldConflict if there is no such board, or if the article is pinned and that board has no room for another pin.
@@ -43,6 +46,7 @@ def article_move(*, article_id: int, by: Caller, board_id: int, reason: str) -> 
     with unit_of_work():
         article = article_for_update(article_id)
         if article.board_id != board_id:
+            etags.require_match(if_match, article)
             if not Board.objects.filter(id=board_id).exists():
                 raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
             if article.pinned:
@@ -53,24 +57,26 @@ def article_move(*, article_id: int, by: Caller, board_id: int, reason: str) -> 
     return article
 
 
-def article_lock(*, article_id: int, by: Caller, locked: bool, reason: str) -> Article:
+def article_lock(*, article_id: int, by: Caller, locked: bool, reason: str, if_match: str | None = None) -> Article:
     """Lock or unlock the discussion: members cannot comment on a locked article, or edit it. This is no database lock."""
     decision = _draft("lock" if locked else "unlock", article_id, by, reason)
     with unit_of_work():
         article = article_for_update(article_id)
         if article.locked != locked:
+            etags.require_match(if_match, article)
             article.locked = locked
             _save_moderation(article, "locked", decision)
             polls.recount_if_reopened(article)
     return article
 
 
-def article_pin(*, article_id: int, by: Caller, pinned: bool, reason: str) -> Article:
+def article_pin(*, article_id: int, by: Caller, pinned: bool, reason: str, if_match: str | None = None) -> Article:
     """Pin an article to the top of its board, or unpin it. Raises FieldConflict if the board has no room for another pin."""
     decision = _draft("pin" if pinned else "unpin", article_id, by, reason)
     with unit_of_work():
         article = article_for_update(article_id)
         if article.pinned != pinned:
+            etags.require_match(if_match, article)
             if pinned:
                 _require_room_for_pin(article.board_id, "article_id")
             article.pinned = pinned

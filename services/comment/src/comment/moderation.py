@@ -7,6 +7,7 @@ Each function is one transaction, which saves the change, the entry in the moder
 from board_rules.decisions import log
 from django.core.exceptions import PermissionDenied
 from servicekit.outbox import now, publish, unit_of_work
+from servicekit.rest import etags
 from servicekit.rest.identity import Caller
 
 from comment import events
@@ -17,10 +18,11 @@ from comment.services import comment_for_update, decision_record, erase, thread_
 BATCH = 50  # How many comments one transaction removes. It is small, because other writers wait for that transaction's locks.
 
 
-def comment_hide(*, comment_id: int, by: Caller, hidden: bool, reason: str) -> Comment:
+def comment_hide(*, comment_id: int, by: Caller, hidden: bool, reason: str, if_match: str | None = None) -> Comment:
     """Hide a comment's text from all but its author and staff, or show it again. To hide, `reason` must not be empty.
 
-    A request that changes nothing is not logged. Raises NotFound, or PermissionDenied if the caller is not staff.
+    A request that changes nothing is not logged. Raises NotFound, or PermissionDenied if the caller is not staff. A change
+    raises PreconditionFailed if `if_match` has the ETag of another version.
     """
     if not by.is_staff:
         raise PermissionDenied("only staff may hide comments and show them again")
@@ -29,6 +31,7 @@ def comment_hide(*, comment_id: int, by: Caller, hidden: bool, reason: str) -> C
     with unit_of_work():
         thread, comment = comment_for_update(comment_id)  # Locks `thread`, the row with the article's comment count.
         if comment.hidden_reason != hidden_reason:
+            etags.require_match(if_match, comment)
             was_hidden = bool(comment.hidden_reason)
             comment.hidden_reason = hidden_reason
             comment.save(update_fields=["hidden_reason"])
