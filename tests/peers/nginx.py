@@ -15,6 +15,7 @@ from waiting import wait_until
 PROGRAM = shutil.which("nginx", path=os.pathsep.join([*os.get_exec_path(), "/usr/sbin"]))
 CONFIGURATION = """
 daemon off;
+user root; # Only root reads this. The default user or group may not exist.
 master_process off;
 pid nginx.pid;
 events {{}}
@@ -45,6 +46,7 @@ def compressing_nginx(directory: Path, board_url: str) -> Iterator[str]:
     (directory / "nginx.conf").write_text(CONFIGURATION.format(host=HOST, port=port, board_url=board_url), "utf-8")
 
     def is_listening() -> bool:
+        assert process.poll() is None, "nginx has exited; see its output"
         with socket.socket() as probe:
             return probe.connect_ex((HOST, port)) == 0
 
