@@ -59,7 +59,7 @@ def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, 
     found = selectors.daily_list(date(2026, 3, 1), lease.scope(EVERYBODY)).items
     assert [(item["rank"], int(item["article_id"])) for item in found] == [(rank, 12 - rank) for rank in range(1, 11)]
     monkeypatch.setattr(selectors, "_now", lambda: BEGIN)
-    assert selectors.period_list("30d", lease.scope(EVERYBODY)).items == found
+    assert selectors.period_list("30d", lease.scope(EVERYBODY)).items == [{**item, "viewer_count": 0} for item in found]
 
 
 def test_policy_change_applies_when_the_lease_expires_even_without_an_announcement(
