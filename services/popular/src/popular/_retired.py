@@ -1,6 +1,6 @@
 """Released functions that the service itself does not use. `_aliases` keeps them at their former paths."""
 
-from datetime import date, datetime
+from datetime import UTC, date, datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -10,9 +10,9 @@ from servicekit.envelope import Envelope
 from servicekit.ids import made_at
 from servicekit.projections import DocumentProjection, Handler
 
-from popular import consumers, daily, people, scoring, selectors
+from popular import consumers, daily, people, periods, scoring, selectors
 from popular.daily import day_of, take_count
-from popular.documents import Document
+from popular.documents import DailyCount, DailyCounts, Document
 from popular.projection import take_removed, take_written
 
 NOTHING = {"version": 0}
@@ -21,6 +21,15 @@ COUNTED = tuple(ranked.name for ranked in scoring.COUNTS)
 
 def score(document: Document) -> float:
     return scoring.score(*daily.counts(document))
+
+
+def newest(days: DailyCounts) -> DailyCount:
+    """Return the count with the highest version, or zeros."""
+    return DailyCount(*max(days.values(), default=daily.NO_COUNT))
+
+
+def current_index(created_at: datetime) -> str:
+    return periods.index(created_at.astimezone(UTC).isoformat())
 
 
 def handle(document: Document, event: Envelope) -> Document:

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 from django.conf import settings
 
 from popular import scoring
-from popular.documents import CountedPart, DailyCount, DailyCounts, Document, is_shown
+from popular.documents import CountedPart, DailyCounts, Document, is_shown
 
 NO_COUNT = [0, 0]  # Stands in for a missing [version, count].
 
@@ -37,7 +37,12 @@ def is_ranked(document: Document) -> bool:
 
 def counts(document: Document) -> tuple[int, ...]:
     """Return the counts at the end of the day of creation, in the order of `scoring.COUNTS`."""
-    return tuple(newest(days_of(document, ranked.name)).total for ranked in scoring.COUNTS)
+    return tuple([_newest_total(days_of(document, ranked.name)) for ranked in scoring.COUNTS])
+
+
+def _newest_total(days: DailyCounts) -> int:
+    _, total = max(days.values()) if days else NO_COUNT  # The lists are compared by their first item, the version.
+    return total
 
 
 def take_count(document: Document, part: CountedPart, day: date, version: int, count: int) -> Document:
@@ -71,8 +76,3 @@ def with_days(document: Document, part: CountedPart, days: DailyCounts) -> Docum
     if not days:
         del parts[part]
     return cast("Document", parts)
-
-
-def newest(days: DailyCounts) -> DailyCount:
-    """Return the count with the highest version, or zeros."""
-    return DailyCount(*max(days.values(), default=NO_COUNT))

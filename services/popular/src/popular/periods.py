@@ -5,21 +5,22 @@ No event names a reader, so the web service counts the viewers, and publishes on
 A score does not depend on the clock. There is a sorted set for each day of creation, and a read merges those of its period.
 """
 
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
 from popular import scoring
-from popular.documents import CountedPart, Document, Total, current_of, is_shown
+from popular.documents import CountedPart, Current, Document, Total, current_of, is_shown
 
 
-def index(created_at: datetime) -> str:
-    """Return the name of the sorted set with the scores of the articles created on the same day in UTC."""
-    return f"current:{created_at.astimezone(UTC).date()}"
+def index(created_at: str) -> str:
+    """Return the name of the sorted set with the scores of the articles created on the same day. It takes an ISO time in UTC."""
+    day, _, _ = created_at.partition("T")
+    return f"current:{day}"
 
 
 def indexes(start: datetime, end: datetime) -> tuple[str, ...]:
     """Return the sorted sets of the period between two times in UTC. The first one also has articles from before `start`."""
     day_count = (end.date() - start.date()).days + 1
-    return tuple(index(start + timedelta(days=days)) for days in range(day_count))
+    return tuple(index((start + timedelta(days=days)).isoformat()) for days in range(day_count))
 
 
 def is_ranked(document: Document) -> bool:
@@ -37,7 +38,7 @@ def is_listed(document: Document, start: datetime) -> bool:
 def counts(document: Document) -> tuple[int, ...]:
     """Return the present counts, in the order of `scoring.COUNTS`."""
     current = current_of(document)
-    by_name = totals(document)
+    by_name = totals(current)
     likers = max(0, by_name.get("likes", 0) - int(current["author_liked"]))
     commenters = max(0, current["commenters"] - int(current["author_commented"]))
     # If an article had views before viewers were counted, its events never have their number. Whoever liked or commented has
@@ -45,12 +46,12 @@ def counts(document: Document) -> tuple[int, ...]:
     estimated_viewers = min(by_name.get("views", 0), likers + commenters)
     viewers = by_name.get("viewers", estimated_viewers)
     by_name |= {"likes": likers, "comments": commenters, "views": viewers}
-    return tuple(by_name.get(ranked.name, 0) for ranked in scoring.COUNTS)
+    return tuple([by_name.get(ranked.name, 0) for ranked in scoring.COUNTS])
 
 
-def totals(document: Document) -> dict[CountedPart, int]:
+def totals(current: Current) -> dict[CountedPart, int]:
     """Return the present totals as they were published, with repeats and the author's own. One without an event is missing."""
-    return {part: total["count"] for part, total in current_of(document)["totals"].items()}
+    return {part: total["count"] for part, total in current["totals"].items()}
 
 
 def take_total(document: Document, part: CountedPart, version: int, count: int) -> Document:

@@ -28,7 +28,7 @@ def change(document: Document) -> Change:
     places = {daily.index(content["day"]): daily_score}
     if "created_at" in content:
         period_score = _points(periods.counts(document)) if periods.is_ranked(document) else None
-        places[periods.index(datetime.fromisoformat(content["created_at"]))] = period_score
+        places[periods.index(content["created_at"])] = period_score
     return Change(document, places)
 
 

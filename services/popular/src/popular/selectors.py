@@ -15,7 +15,7 @@ from servicekit.projections import ProjectionStore, Ranking, configured_projecti
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
 from popular import daily, periods, projection, scoring
-from popular.documents import Document
+from popular.documents import Document, current_of
 
 SIZE = 10  # The length of a list, unless the caller asks for another.
 # If some of a day's best are private or deleted, further ones are read in batches, up to about this many.
@@ -138,7 +138,7 @@ def _confirmed(documents: dict[str, Document]) -> dict[str, Document]:
 def _item(rank: int, article_id: str, document: Document, counts: tuple[int, ...]) -> dict[str, Any]:
     content = document["content"]
     created_at = content.get("created_at")
-    totals = periods.totals(document)
+    totals = periods.totals(current_of(document))
     return {
         "rank": rank,
         "article_id": article_id,

@@ -93,7 +93,7 @@ class Rules:
         if "totals" in part:  # The present counts.
             return sum(int(total["version"]) for total in part["totals"].values())
         if all(isinstance(value, list) for value in part.values()):  # A count by day.
-            return daily.newest(part).version
+            return max((DailyCount(*count).version for count in part.values()), default=0)
         return 0  # The entries need no version, because their events also change the present counts.
 
     def is_known(self, document: Document | None) -> bool:
