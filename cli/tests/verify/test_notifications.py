@@ -103,6 +103,22 @@ def test_a_mention_of_a_reserved_name_is_required_for_nobody() -> None:
     assert differences.texts == []
 
 
+@pytest.mark.parametrize(
+    ("is_emptied", "is_member", "is_right"), [(True, False, True), (True, True, False), (False, False, False)]
+)
+def test_only_an_emptied_post_of_an_unknown_account_may_lack_its_title(is_emptied: bool, is_member: bool, is_right: bool) -> None:
+    """The log of a restored board has no event about an account that was deleted before the backup."""
+    differences, logged = Differences(), causes()
+    data = {"article_id": "10", "created_at": NOW, "title": "제목", "content": "", "writer_id": "1", "is_emptied": is_emptied}
+    logged.take({"type": "article.updated", "aggregateversion": 99, "data": data})
+    if not is_member:
+        del logged.members["1"]
+    rows = right()
+    rows["2"][0]["title"] = ""
+    compare_notifications(logged, people_in(logged), rows.__getitem__, differences)
+    assert (differences.texts == []) == is_right
+
+
 def test_a_post_of_a_blocked_writer_has_no_title() -> None:
     rows = right()
     rows["2"][0] |= {"article_blocked": True, "title": ""}

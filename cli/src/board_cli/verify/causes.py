@@ -45,6 +45,7 @@ class Text:
     beginning: str | None = None
     content: str = ""
     edited_by_staff: bool = False
+    is_emptied: bool = False
 
 
 @dataclass
@@ -94,6 +95,7 @@ class Causes:
             content = data.get("content")
             text.version = version
             text.edited_by_staff = data.get("edited_by_staff", False)
+            text.is_emptied = data.get("is_emptied", False)
             text.beginning = None if content is None else data.get("title") or " ".join(content[:BEGINNING].split())
             whole = f"{data.get('title', '')}\n{content or ''}"
             text.content = whole if re.search("[@＠]", whole) else ""

@@ -117,7 +117,12 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
     text = causes.texts.get(("comment", item["comment_id"])) if item["comment_id"] else article
     title = article.beginning if article is not None and article.writer_id not in causes.left else None
     # The service leaves out the title of a post whose writer the member has blocked. Blocks are private, and not in the log.
-    differences.expect(f"{name}, title", "" if item.get("article_blocked") else title or "", item["title"])
+    is_blocked = item.get("article_blocked")
+    # It also does once the writer has left. After a restore, the log has no trace of such an account but its emptied posts.
+    may_have_left = article is not None and article.is_emptied and article.writer_id not in causes.members
+    if is_blocked or (may_have_left and not item["title"]):
+        title = None
+    differences.expect(f"{name}, title", title or "", item["title"])
     beginning = text.beginning if text is not None and item["comment_id"] and _is_shown(causes, text) else None
     if not (beginning and item["excerpt"] is not None and excerpts.agrees(item["excerpt"], beginning, is_whole=False)):
         differences.expect(f"{name}, excerpt", beginning or "", item["excerpt"])
