@@ -112,11 +112,13 @@ class PostList:
     has_titles: bool = True
     # Only today's posts with points have to be there.
     is_ranking: bool = False
-    # In a period, only people other than the author give points.
+    # In a period, only people other than the author give points, and an emptied post is left out.
     is_period: bool = False
 
     def allowed(self, visit: Visit) -> list[Post]:
         posts = [post for post in visit.club.posts if self.covers(visit, post) and visit.listed(post)]
+        if self.is_period:
+            posts = [post for post in posts if post.title]
         blocked = visit.reader.blocked if self.leaves_out_blocked and visit.reader.is_active else set()
         return [post for post in posts if post.writer not in blocked]
 
