@@ -229,13 +229,13 @@ class Checks:
         expect(not extra, f"{where} shows {reader.name} the avatars {extra}")
 
     def _check_unread_counts(self, reader: Person, whole: str) -> None:
-        """The sidebar counts the listed posts that others have written since the reader joined, and no other."""
+        """The sidebar counts the listed posts that others have written since the reader joined, except emptied ones."""
         links = dict(re.findall(r'href="/b/([\w-]+)"[^>]*>(.*?)</a>', whole.partition("</nav>")[0]))
         posts = [post for post in self.club.posts if reader.is_active and self.club.is_listed_for(reader, post)]
         posts = [post for post in posts if int(post.id) > int(reader.id) and post.writer not in {reader, *reader.blocked}]
         for board in self.club.boards:
             count = sum(map(int, re.findall(r"Not read yet: </span>(\d+)", links.get(board.slug, ""))))
-            new = {post for post in posts if post.board is board}
+            new = {post for post in posts if post.board is board and post.title}
             expect(len(new - reader.opened) <= count <= len(new), f"{reader.name} has {count} unread posts on {board.slug}")
 
     def _check_links(self, reader: Person, page: Response, where: str, *, is_private: bool) -> None:
