@@ -145,6 +145,7 @@ def test_if_none_match_is_evaluated_on_writes() -> None:
     assert client_of(AUTHOR).delete(path, headers={"If-None-Match": f'"other", W/{etag}', "If-Match": etag}).status_code == 412
     assert edit(path, "May", {"If-None-Match": '"other"', "Prefer": "handling=strict"}).status_code == 200
     assert edit("/v1/articles/1", "May", {"If-None-Match": "*"}).status_code == 404
+    assert client_of(AUTHOR).put(path, headers={"If-None-Match": "*"}).status_code == 405
 
 
 @on_sqlite

@@ -77,8 +77,8 @@ class ConditionsMiddleware:
 def _conditions_left_by_view(request: HttpRequest) -> dict[str, str]:
     """Return the conditions that apply to the request, and that its view does not evaluate."""
     view = _view_at(request.path_info)
-    if view is None:
-        return {}
+    if view is None or _lacks_method(view, str(request.method).lower()):
+        return {}  # A 404 or 405 takes precedence (RFC 9110, 13.2.1).
     conditions = {key: request.META[key] for key in _CONDITIONS if key in request.META}
     if _IF_MATCH in conditions:
         conditions.pop(_IF_UNMODIFIED_SINCE, None)  # The more exact condition replaces it (RFC 9110, 13.1.4).
@@ -86,6 +86,14 @@ def _conditions_left_by_view(request: HttpRequest) -> dict[str, str]:
         if operation is not None and operation.takes_if_match:
             del conditions[_IF_MATCH]
     return conditions
+
+
+def _lacks_method(view: Callable[..., HttpResponseBase], method: str) -> bool:
+    """Return whether the view will answer 405. Of a plain function, that is not known."""
+    if actions := getattr(view, "actions", None):  # A ViewSet.
+        return method not in actions
+    view_class = getattr(view, "view_class", None)
+    return view_class is not None and not (method in view_class.http_method_names and hasattr(view_class, method))
 
 
 def _view_at(path: str) -> Callable[..., HttpResponseBase] | None:
