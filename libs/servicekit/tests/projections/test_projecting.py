@@ -35,11 +35,11 @@ def addresses(store, *subjects):
 
 
 @pytest.mark.parametrize("store_class", [ProjectionStore, OverridingStore])
-@pytest.mark.parametrize(("offset", "address"), [(0, 0), (4, 4), (8, 8), (None, 8)])
-def test_step_may_cover_skipped_records_around_its_event(valkey_server, name, store_class, offset, address) -> None:
+@pytest.mark.parametrize("offset", [8, None])
+def test_step_may_begin_with_a_gap(valkey_server, name, store_class, offset) -> None:
     store = store_class(connect(valkey_server.url), name)
     bound_to(store).apply(Step(*PARTITION, 0, 9), event_at(offset, "7"))
-    assert addresses(store, "7") == [(*PARTITION, address)]
+    assert addresses(store, "7") == [(*PARTITION, 8)]
     assert store.positions([PARTITION]) == {PARTITION: 9}
 
 

@@ -89,10 +89,10 @@ class Projecting:
         self._projection = projection
 
     def apply(self, step: Step, envelope: Envelope) -> None:
-        """Apply one event, as a batch of one. `step` may also cover skipped records before and after the event."""
-        effect = self._effect(_ending_with(envelope, step), envelope)
+        """Apply one event, as a batch of one. `step` ends behind the event's record, and may begin with a gap."""
+        effect = self._effect(step, envelope)
         if _overrides_apply(self.store):
-            self._apply_through_store(step, effect)
+            self._apply_through_store(effect)
         else:
             self.store.writer.apply([step], [effect])
 
@@ -123,26 +123,17 @@ class Projecting:
         aggregate = (KINDS[envelope.type].subject, envelope.subject)
         return Effect(aggregate, decide, step, int(envelope.time.timestamp() * 1000), needs)
 
-    def _apply_through_store(self, step: Step, effect: Effect) -> None:
-        """Give the event to a store that overrides `apply`, which takes the end of its step for the event's address."""
+    def _apply_through_store(self, effect: Effect) -> None:
+        """Give the event to a store that overrides `apply`."""
         assert effect.step is not None and effect.event_ms is not None
         options = {} if effect.needs is None else {"needs": effect.needs}  # The override may lack this parameter.
         kind, aggregate_id = effect.aggregate
         self.store.apply(effect.step, kind, aggregate_id, effect.decide, effect.event_ms, **options)
-        if effect.step.next < step.next:
-            self.store.skip(replace(step, expected=effect.step.next))
 
 
 def _overrides_apply(store: ProjectionStore) -> bool:
     """Return whether a subclass, a wrapper or a test has replaced the store's `apply`."""
     return getattr(store.apply, "__func__", None) is not ProjectionStore.apply
-
-
-def _ending_with(envelope: Envelope, step: Step) -> Step:
-    """Return the step without the skipped records after the event."""
-    if envelope.offset is not None and step.expected <= envelope.offset < step.next - 1:
-        return replace(step, next=envelope.offset + 1)
-    return step
 
 
 def _step_over(envelope: Envelope) -> Step:
