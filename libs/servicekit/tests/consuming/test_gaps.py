@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import NewTopic
-from servicekit.consuming import membership, runner
+from servicekit.consuming import assignment, membership, runner
 from servicekit.consuming.retries import RetryPolicy
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.consuming.topics import Topics
@@ -143,6 +143,7 @@ def test_compaction_costs_no_seek_no_request_and_no_warning(kafka_at, quick_grou
         wait_until(is_compacted, "the compaction")
         with running(shop.consumer()):
             wait_until(lambda: 19 in shop.handled, "the last event")
+        shop.kafka = None  # Its clients would keep logging that the broker is gone.
     assert shop.handled == list(range(1, 20, 2))
     assert shop.costs == ["request"]
     assert [text for text in warnings_in(caplog) if "position" in text] == []
@@ -169,15 +170,17 @@ def test_records_fetched_before_the_seek_of_a_retry_are_no_gap(shop, running, fu
 
 def after_next_fetch(monkeypatch, action):
     """Call `action(consumer)` once, between the next poll that has records and their processing."""
-    pending = [action]
+    pending, polls = [action], []
 
     def read(consumer, seconds):
+        polls.append(seconds)
         messages = consumer.consume(runner.BATCH, 0.2)
         if pending and any(message.error() is None for message in messages):
             pending.pop()(consumer)
         return messages
 
     monkeypatch.setattr(runner, "read", read)
+    wait_until(lambda: polls, "the end of the poll that was running")
 
 
 @both_inboxes
@@ -203,6 +206,31 @@ def test_records_fetched_before_the_position_moved_back_are_no_gap(shop, running
         wait_until(lambda: 7 in shop.handled, "the last event")
         shop.wait_for_position(16)
     assert shop.handled[-6:] == [2, 3, 4, 5, 6, 7]
+    assert shop.handled.count(2) == 2
+
+
+@pytest.mark.parametrize("is_old_client", [False, True])
+def test_record_that_an_old_client_skips_at_a_rebalance_is_no_gap(shop, running, monkeypatch, is_old_client):
+    """The seek here does what such a client does to a partition that it keeps. A newer one is left alone."""
+    monkeypatch.setattr(assignment, "_SKIPS_AT_REBALANCE", is_old_client)
+    shop.create()
+    shop.kafka.send_raw(shop.topic, value(0))
+    consumer = shop.consumer()
+
+    def rebalance(client):
+        for number in (2, 3):
+            shop.kafka.send_raw(shop.topic, value(number))
+        if is_old_client:
+            Consumer.seek(client, TopicPartition(shop.topic, 0, 3))
+        consumer._assignment.on_assign(client, [])
+
+    with running(consumer):
+        shop.wait_for_position(1)
+        after_next_fetch(monkeypatch, rebalance)
+        shop.kafka.send_raw(shop.topic, value(1))
+        shop.wait_for_position(4)
+    assert shop.handled == [0, 1, 2, 3]
+    assert ("seek" in shop.costs) == is_old_client
 
 
 @both_inboxes

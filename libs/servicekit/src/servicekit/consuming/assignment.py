@@ -11,9 +11,10 @@ rest of the current poll.
 """
 
 import logging
+import re
 from collections.abc import Callable, Sequence
 
-from confluent_kafka import OFFSET_END, Consumer, KafkaError, Message, TopicPartition
+from confluent_kafka import OFFSET_END, Consumer, KafkaError, Message, TopicPartition, __version__
 
 from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.continuity import Continuity, StartsOver, offsets_of
@@ -23,6 +24,9 @@ from servicekit.consuming.progress import ReadingProgress
 from servicekit.consuming.records import partition_of
 
 log = logging.getLogger("servicekit.consuming.runner")
+# During a rebalance, librdkafka pauses the partitions that a consumer keeps, and resumes them behind the last message that it has
+# returned. Before version 2.13.2 it took an end-of-partition notice for a record there, and so skipped one (pull request 5213).
+_SKIPS_AT_REBALANCE = [int(number) for number in re.findall("[0-9]+", __version__)] < [2, 13, 2]
 
 
 class Assignment:
@@ -69,6 +73,7 @@ class Assignment:
         """Rebalance callback: start each new partition at the projection's position, and not at the committed offset."""
         if self._continuity is not None:
             self._continuity.assigned()
+        self._keep_places(consumer)
         wanted = [(p.topic, p.partition) for p in partitions if not self._is_ignored(p.topic)]
         try:
             positions = self._projection.store.begin(wanted)
@@ -100,6 +105,13 @@ class Assignment:
             self._progress.left_end(partition)
             self._failed.forget(partition)
         self._failed.resume_lost(consumer)
+        self._keep_places(consumer)
+
+    def _keep_places(self, consumer: Consumer) -> None:
+        """Make an older client resume at the positions after a rebalance, because a record that it skips looks like a gap."""
+        if _SKIPS_AT_REBALANCE:
+            for partition, position in self.positions.items():
+                consumer.seek(TopicPartition(*partition, position))
 
     def advance(self, partition: Partition, position: int) -> None:
         """Note that the store now has this position, so that it is committed to Kafka as well."""
