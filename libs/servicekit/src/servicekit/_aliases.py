@@ -101,6 +101,8 @@ ALIASES = {
     "servicekit.outbox.relay:POLL_SECONDS": "servicekit.outbox.sending.relay_pacing:POLL_SECONDS",
     "servicekit.outbox.relay:TABLE_POLL_SECONDS": "servicekit.outbox.sending.relay_pacing:TABLE_POLL_SECONDS",
     "servicekit.consuming.runner:SESSION_TIMEOUT_MS": "servicekit.consuming.group_protocol:CLASSIC_SESSION_TIMEOUT_MS",
+    "servicekit.consuming.batches:log": "servicekit.consuming.applying:_batch_log",
+    "servicekit.outbox.tasks:log": "servicekit.outbox.sending.task_sender:_tasks_log",
     "servicekit.consuming.batches:apply_batch": "servicekit._retired:apply_batch",
     "servicekit.consuming.runner:TRIES_MAX": "servicekit._retired:TRIES_MAX",
     "servicekit.projections.store:ProjectionStore.look": "read",

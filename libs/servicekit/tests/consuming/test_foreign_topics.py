@@ -2,6 +2,7 @@
 
 import io
 import json
+import uuid
 
 import pytest
 from confluent_kafka import Producer
@@ -62,11 +63,12 @@ def test_a_handler_can_ask_for_tombstones(name, running, settings, send, in_batc
     typed = {"ce_specversion": "1.0", "ce_source": "shop"}
     send(None, b"ada")
     send(None, b"ada")
+    send(None, None)  # It deletes nothing.
     for _ in range(2):  # The second of each is a duplicate.
         send(None, b"bob", **typed, ce_id="1", ce_type="left")
         send(None, b"eve", **typed, ce_id="2", ce_type="has no handler")
     send(b"", b"joe", **typed, ce_id="3", ce_type="left")  # An empty value is no tombstone.
-    consume(running, 7)
+    consume(running, 8)
     assert [(event.subject, event.is_tombstone) for event in tombstones] == [(key, True) for key in ("ada", "ada", "bob", "eve")]
     assert [(event.subject, event.data, event.is_tombstone) for event in left] == [("bob", {}, True), ("joe", {}, False)]
 
@@ -83,11 +85,11 @@ def test_plain_json_is_read_beside_cloud_events_and_tombstones(kafka, name, runn
     send(None)
     send(b"not JSON")
     for _ in range(2):
-        send({"name": "bare"}, ce_specversion="1.0", ce_id="9", ce_source="shop", ce_type="joined")
+        send({"type": "of the data"}, ce_specversion="1.0", ce_id="9", ce_source="shop", ce_type="joined")
     whole = {"specversion": "1.0", "id": "10", "source": "shop", "type": "joined", "data": {"name": "whole"}}
     send(whole, content__type="application/cloudevents+json")
     consume(running, 8)
-    assert [event.data for event in handled] == [*[{"type": "joined", "id": 1}] * 2, {"name": "bare"}, {"name": "whole"}]
+    assert [event.data for event in handled] == [*[{"type": "joined", "id": 1}] * 2, {"type": "of the data"}, {"name": "whole"}]
     assert (handled[1].subject, handled[1].source, handled[1].topic, handled[1].offset) == ("7", name, name, 1)
     letter, _ = dead_letters()
     assert letter.startswith(f"{name}:0:4: ") and "it is not JSON" in letter
@@ -95,11 +97,13 @@ def test_plain_json_is_read_beside_cloud_events_and_tombstones(kafka, name, runn
 
 def test_a_field_can_identify_events(name, running, send):
     handled = []
-    decodes(f"^{name}$")(lambda record: plain_json(record, type="joined", id_field="event"))
+    decodes(f"^{name}$")(lambda record: plain_json(record, id_field="event"))
     handles("joined", topic=name)(handled.append)
     for data in ({"event": 1}, {"event": "1"}, {"event": 2}, {}):
-        send(data)
-    consume(running, 4)
+        send({"type": "joined", **data})
+    send({"type": "needs no id, because it has no handler"})
+    consume(running, 5)
+    assert len(dead_letters()) == 2
     assert [event.id for event in handled] == ["1", "2"]
     assert "event: a text or a whole number is needed as the event's id, found None" in dead_letters()[0]
 
@@ -152,6 +156,21 @@ def test_a_decoder_gets_tombstones_only_if_it_asks():
 def test_a_record_at_the_same_offset_of_a_recreated_topic_is_another_event():
     first, second = (plain_json(Record("orders", b'{"type": "click"}', timestamp_ms=time)) for time in (1000, 2000))
     assert first.id != second.id
+
+
+@pytest.mark.quick
+def test_binary_ids_and_keys_stay_different():
+    records = [Record("orders", b"{}", text, {"id": text}) for text in (b"\x80", b"\x81")]
+    first, second = (record.event("placed", {}, id=record.header("id")) for record in records)
+    assert first.id != second.id and first.subject != second.subject
+
+
+def test_tries_run_out_although_the_decoder_makes_a_new_id_each_time(name, running, send):
+    decodes(name)(lambda record: record.event("joined", {}, id=uuid.uuid4()))
+    handles("joined", topic=name)(lambda event: event.data["a bug"])
+    send({})
+    consume(running, 1)
+    assert "the effect failed 3 times" in dead_letters()[0]
 
 
 @pytest.mark.quick

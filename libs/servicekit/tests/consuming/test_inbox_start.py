@@ -108,6 +108,28 @@ def test_latest_skips_nothing_that_comes_after_the_first_start(shop, running, se
 
 
 @on_sqlite
+@pytest.mark.parametrize("form", ["{}-later", "^{}-l.*"])
+def test_latest_skips_nothing_of_a_topic_that_appears_while_the_worker_is_down(shop, form):
+    def start():
+        store = starting.StartingPositions(shop.kafka.bootstrap_servers, shop.topic, [form.format(shop.topic)], "latest")
+        store.adopt()
+        return store
+
+    start()
+    shop.kafka.create(later_topic := f"{shop.topic}-later", partitions=2)
+    for partition in (0, 1):
+        shop.send(30, partition, later_topic)
+    assert start().begin([(later_topic, 0), (later_topic, 1)]) == {(later_topic, 0): 0, (later_topic, 1): 0}
+
+
+@on_sqlite
+def test_latest_holds_for_the_other_partitions_if_one_is_moved_before_the_first_start(shop, settings):
+    settings.INBOX_START = "latest"
+    command("--to", "2", "--topic", f"{shop.topic}:0", "--execute")
+    assert shop.positions() == [2, 1]
+
+
+@on_sqlite
 @pytest.mark.parametrize("start", ["committed", "latest", NOON], ids=["committed", "latest", "time"])
 def test_no_position_is_stored_while_the_start_is_unknown(monkeypatch, start):
     monkeypatch.setattr(topics, "TIMEOUT_SECONDS", 0.1)

@@ -69,7 +69,8 @@ class FailedRecords:
         `error` comes from the handler of `envelope`, or without one from the topic's decoder.
         """
         partition = (step.topic, step.partition)
-        delay = self._retries.schedule(partition, message, envelope.id if envelope else "", error)
+        # The timestamp identifies the record. The event's id would not, if a decoder made a new one for each try.
+        delay = self._retries.schedule(partition, message, str(message.timestamp()[1]), error)
         outlook = "it has no try left" if delay is None else f"the next try is in {delay:g} s"
         if envelope is None:
             log.error("%s-%d at offset %d was not decoded; %s", *partition, message.offset(), outlook, exc_info=error)

@@ -27,6 +27,14 @@ _NUMBER = re.compile("[0-9]{1,18}")
 Headers = list[tuple[str, bytes | str | None]]
 
 
+class BadId(BadEvent):
+    """A decoded event has no usable id. That matters only if its `event_type` has a handler."""
+
+    def __init__(self, event_type: str, field: str, problem: str) -> None:
+        super().__init__(field, problem)
+        self.event_type = event_type
+
+
 @dataclass(slots=True)
 class Record:
     """A record of a Kafka topic, as a decoder receives it.
@@ -51,9 +59,9 @@ class Record:
         return cls(topic, message.value(), message.key(), headers, partition, message.offset() or 0, message.timestamp()[1])
 
     def header(self, name: str) -> str | None:
-        """Return a header as text, or None if the record has no such header."""
+        """Return a header as text, or None. Bytes that are not UTF-8 are escaped, so that different ids stay different."""
         value = self.headers.get(name)
-        return value.decode(errors="replace") if isinstance(value, bytes) else None
+        return value.decode(errors="backslashreplace") if isinstance(value, bytes) else None
 
     def event(
         self,
@@ -75,14 +83,14 @@ class Record:
         if not isinstance(event_type, str) or not event_type:
             raise BadEvent("type", f"a text is needed, found {event_type!r}")
         if id == "":  # All such events would count as duplicates of the first.
-            raise BadEvent("id", "it is empty")
+            raise BadId(event_type, "id", "it is empty")
         return Envelope(
             id=str(id) if id is not None else self.header("ce_id") or self._place_id(),
             source=source or self.header("ce_source") or self.topic,
             type=event_type,
             dataversion=1,
             time=time or self._time(),
-            subject=str(subject) if subject is not None else self._key_text(),
+            subject=str(subject) if subject is not None else (self.key or b"").decode(errors="backslashreplace"),
             aggregate=None,
             aggregateversion=None,
             correlationid=self.header("ce_correlationid") or str(uuid.uuid4()),
@@ -98,9 +106,6 @@ class Record:
         """The timestamp and the contents distinguish this record from one at the same offset of a recreated topic."""
         place = (self.topic, self.partition, self.offset, self.timestamp_ms, self.key)
         return hashlib.blake2b(repr(place).encode() + (self.value or b""), digest_size=16).hexdigest()
-
-    def _key_text(self) -> str:
-        return (self.key or b"").decode(errors="replace")
 
     def _time(self) -> datetime:
         """Return the record's timestamp, or the current time if it has none or one in the future."""
@@ -137,7 +142,7 @@ def read_cloud_event(record: Record, types: Container[str]) -> Envelope:
     """
     is_tombstone = record.value is None
     if is_tombstone and not (_is_binary(record) and record.header("ce_type") in types):
-        if TOMBSTONE not in types:
+        if TOMBSTONE not in types or record.key is None:
             raise UnknownType(TOMBSTONE)
         return record.event(TOMBSTONE, {})
     attributes = read_attributes(_fields(record, types), types, partial(_defaults, record))
@@ -150,7 +155,7 @@ def read_cloud_event(record: Record, types: Container[str]) -> Envelope:
 
 
 def _defaults(record: Record) -> dict[str, str]:
-    return {"subject": record._key_text(), "time": format_time(record._time())}
+    return {"subject": (record.key or b"").decode(errors="replace"), "time": format_time(record._time())}
 
 
 def _is_binary(record: Record) -> bool:

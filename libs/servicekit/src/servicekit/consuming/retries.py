@@ -57,7 +57,7 @@ class RetryPolicy:
 
 @dataclass
 class _Tries:
-    """The tries of one event, which `event` identifies by its offset and its id."""
+    """The tries of one event. `event` has its offset, and a text that tells it from an event of a recreated topic."""
 
     event: tuple[int | None, str]
     failures: int = 0

@@ -6,6 +6,7 @@ the consumer leaves its group, so that a worker of a newer release can take over
 
 Each duty of the loop has a module: `membership` joins the group, `assignment` keeps the positions, `applying` processes the
 records, `failures` retries them or sends dead letters, `progress` reports the lag, and `commits` commits the offsets.
+`applying` calls the projection, which is an `Inbox` of `servicekit.inbox.handling` or a `Projecting` of `servicekit.projections`.
 """
 
 import logging

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Container
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import TypeVar
 
-from servicekit.consuming.records import Record, read_cloud_event
+from servicekit.consuming.records import BadId, Record, read_cloud_event
 from servicekit.consuming.subscriptions import matches
 from servicekit.envelope import BadEvent, Envelope, UnknownType, parse_object
 
@@ -47,24 +47,20 @@ def decodes(topic: str, *, tombstones: bool = False) -> Callable[[D], D]:
 def plain_json(record: Record, *, type: str | None = None, type_field: str = "type", id_field: str | None = None) -> Envelope:
     """Decode a record whose value is a JSON object. The whole object becomes the event's `data`.
 
-    The event's type is `type`, or else the object's field `type_field`, or else CloudEvents' header `ce_type`. `id_field` names
+    The event's type is `type`, or else CloudEvents' header `ce_type`, or else the object's field `type_field`. `id_field` names
     the field that identifies the event, and not the thing that it is about, because a record that repeats an id is dropped as a
-    duplicate. Raises BadEvent if the value is no JSON object, or lacks one of these fields.
+    duplicate. The header `ce_id` takes precedence. Raises BadEvent if the value is no JSON object, or lacks one of these fields.
     """
     data = parse_object(record.value)
-    event_type = type or data.get(type_field) or record.header("ce_type")
+    event_type = type or record.header("ce_type") or data.get(type_field)
     if not isinstance(event_type, str):
         raise BadEvent(type_field, f"a text is needed, found {event_type!r}", "; pass `type` or `type_field` to plain_json")
-    return record.event(event_type, data, id=_event_id(record, data, id_field))
-
-
-def _event_id(record: Record, data: dict[str, Any], id_field: str | None) -> str | int | None:
-    event_id = None if id_field is None else data.get(id_field)
-    if id_field is None or (event_id is None and record.header("ce_id")):
-        return None
+    if id_field is None or record.header("ce_id"):
+        return record.event(event_type, data)
+    event_id = data.get(id_field)
     if isinstance(event_id, bool) or not isinstance(event_id, str | int):
-        raise BadEvent(id_field, f"a text or a whole number is needed as the event's id, found {event_id!r}")
-    return event_id
+        raise BadId(event_type, id_field, f"a text or a whole number is needed as the event's id, found {event_id!r}")
+    return record.event(event_type, data, id=event_id)
 
 
 def decode(record: Record, types: Container[str]) -> Envelope:
@@ -77,7 +73,12 @@ def decode(record: Record, types: Container[str]) -> Envelope:
             if registration is None and error.field in ("body", "specversion"):
                 raise BadEvent(error.field, str(error).removeprefix(f"{error.field}: "), _ADVICE) from error
             raise
-    envelope = registration.decoder(record)
+    try:
+        envelope = registration.decoder(record)
+    except BadId as error:
+        if error.event_type in types:
+            raise
+        raise UnknownType(error.event_type) from None
     if envelope is None:
         raise UnknownType("what the decoder has skipped")
     if not isinstance(envelope, Envelope):

@@ -97,25 +97,27 @@ class StartingPositions(TablePositions):
     def __init__(self, bootstrap_servers: str, group: str, subscription: Sequence[str], start: Start | None) -> None:
         super().__init__()
         self._bootstrap_servers, self._group, self._subscription, self._start = bootstrap_servers, group, subscription, start
-        self._must_store_ends = start == LATEST
 
     def adopt(self) -> None:
-        """For LATEST, store the ends of the topics that have no position, once, before the consumer joins its group.
+        """For LATEST, store the present ends of each topic or pattern that the inbox subscribes to for the first time.
 
         A partition or a topic that appears later is thus read from its beginning. Kafka's `auto.offset.reset=latest` would skip
         the records that it got before the consumer noticed it.
         """
-        if not self._must_store_ends:
+        if self._start != LATEST:
             return
         with guarded():
             known_topics = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
-        try:
-            places = self._places()
-            new_partitions = [partition for partition in places.partitions() if partition[0] not in known_topics]
-            self._store_new(places.offsets(new_partitions, LATEST) if new_partitions else {})
-        except KafkaException as error:
-            raise _no_start(error) from error
-        self._must_store_ends = False
+        if new_names := [name for name in self._subscription if not any(matches(name, topic) for topic in known_topics)]:
+            try:
+                places = Places(self._bootstrap_servers, self._group, new_names)
+                partitions = places.partitions()
+                ends = places.offsets(partitions, LATEST) if partitions else {}
+            except KafkaException as error:
+                raise _no_start(error) from error
+            # A name without a topic gets a position too, so that it is not new any more when its topic appears.
+            missing_names = [name for name in new_names if not any(matches(name, topic) for topic, _ in ends)]
+            self._store_new(ends | {(name, 0): 0 for name in missing_names})
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         """Look up other starts when a partition is assigned, because a former consumer may commit until then."""

@@ -24,6 +24,7 @@ from servicekit.projections.writing import Effect
 
 Handler = Callable[[Document, Envelope], Document]
 """Returns the document after an event, given the one before it. For a subject's first event it gets an empty document."""
+_STORE_APPLY = ProjectionStore.apply
 
 
 @dataclass(frozen=True)
@@ -133,7 +134,7 @@ class Projecting:
 
 def _overrides_apply(store: ProjectionStore) -> bool:
     """Return whether a subclass, a wrapper or a test has replaced the store's `apply`."""
-    return getattr(store.apply, "__func__", None) is not ProjectionStore.apply
+    return getattr(store.apply, "__func__", None) is not _STORE_APPLY
 
 
 def _step_over(envelope: Envelope) -> Step:

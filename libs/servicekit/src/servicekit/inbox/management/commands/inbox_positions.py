@@ -10,8 +10,8 @@ from django.db import DatabaseError
 
 from servicekit.consuming.positions import DependencyDown, Partition
 from servicekit.inbox.handling import make_inbox
-from servicekit.inbox.positions import KEEP, TablePositions
-from servicekit.inbox.starting import Places, parse_start
+from servicekit.inbox.positions import KEEP
+from servicekit.inbox.starting import Places, StartingPositions, configured_start, parse_start
 from servicekit.runtime.project import bootstrap_servers, inbox_group
 
 
@@ -37,9 +37,10 @@ class Command(BaseCommand):
             raise CommandError(f"the inbox's tables cannot be used; has `manage.py migrate` run? {error}") from error
 
     def _run(self, place: str | None, names: Sequence[str], *, execute: bool) -> None:
-        places = Places(bootstrap_servers(), inbox_group(), make_inbox().topics)
+        servers, group, subscription = bootstrap_servers(), inbox_group(), make_inbox().topics
+        places = Places(servers, group, subscription)
         partitions = _chosen(places.partitions(), names)
-        store = TablePositions()
+        store = StartingPositions(servers, group, subscription, configured_start())
         positions = store.positions(partitions)
         targets = {} if place is None else _targets(places, partitions, place)
         # The ranges are read last, so that they include an end that has just been looked up.
@@ -56,6 +57,7 @@ class Command(BaseCommand):
         if any(target < (positions[partition] or 0) for partition, target in targets.items()):
             self.stdout.write(f"Events that were handled in the last {KEEP.days} days are dropped as duplicates.")
         if execute:
+            store.adopt()  # Before the first start, this gives the other partitions the positions of INBOX_START = "latest".
             topics = places.topics.describe({topic for topic, _ in partitions})
             store.move(targets, {name: topic.id for name, topic in topics.items()})
         self.stdout.write(f"moved positions: {len(targets)}" if execute else "This is a preview. Add --execute to move them.")
