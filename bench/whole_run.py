@@ -15,6 +15,7 @@ from soak_results import GitError, commits_since, version_of
 
 from bench.board import api, console, first_minute, pages, pipeline, size, small_server, standalone, upkeep, work, work_commands
 from bench.broker import comparison, image, tasks
+from bench.inbox import gaps
 from bench.report import board_table, document, published, table
 from bench.report.raw_results import RawResults, Result
 from bench.report.table import OURS, Figures, Outcome, Outcomes, Results, Row
@@ -31,6 +32,7 @@ TRIAL = {
     console: "--rounds 1 --seconds 1 --kills 1",
     api: "--rounds 1 --seconds 1 --posts 100",
     pipeline: "--rounds 1 --writes 60",
+    gaps: "--rounds 1 --events 120",
     size: "--rounds 1 --posts 2000",
     tasks: "--rounds 1",
 }
@@ -71,6 +73,7 @@ def tables(*, is_trial: bool = False) -> dict[str, Table]:
         "pages": Table(pages.TITLE, pages.step_names(), partial(pages.measure, of_pages), board_table.HEADER, page_rows),
         "api": _of_board(api.TITLE, partial(api.measure, api.arguments(words[api])), api.BOUNDS),
         "pipeline": _of_pipeline(words[pipeline]),
+        "inbox": _of_board(gaps.TITLE, partial(gaps.measure, gaps.arguments(words[gaps])), gaps.BOUNDS),
         "small-server": _of_board(small_server.TITLE, lambda: [small_server.measure(of_pages.memory_limit)], small_server.BOUNDS),
         "console": _of_console(of_console),
         "tasks": Table(tasks.TITLE, ["all"], lambda _: iter(tasks.measure(of_tasks).items()), tasks.HEADER, tasks.rows),

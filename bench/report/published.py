@@ -1,6 +1,7 @@
 """Names the tables of bench/RESULTS.md, and the parts of the benchmarks that their rows come from.
 
-The page itself is the list of rows: a run replaces those that it finds there, and only prints its other figures.
+The page itself is the list of rows: a run replaces those that it finds there, and only prints its other figures. Only a table
+without any rows takes all those of its first run.
 """
 
 PARTS = {
@@ -31,6 +32,7 @@ PARTS = {
     "Pages": ("seeded", "compose"),
     "The REST API": ("all",),
     "The event pipeline": ("sqlite", "postgresql"),
+    "The inbox": ("all",),
     "A small server": ("all",),
     "Console": ("standalone",),
     "A large board": ("all",),

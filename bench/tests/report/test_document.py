@@ -55,6 +55,13 @@ def test_update_replaces_only_the_measured_rows_and_their_runs_and_adds_none(man
     assert written_runs(manual) == ["- Run of `b`: Friday, once", "- Run of the other rows: June"]
 
 
+def test_table_without_rows_gets_those_of_its_first_run(manual: Manual) -> None:
+    (manual.root / RESULTS).write_text(text(manual.root).replace("| a | 1 | ≤5 |\n| b | 2 |  |\n", ""), "utf-8")
+    for name in ("c", "d"):
+        manual.update_rows("One", [(name, "8", "7 to 9", "must be <= 9", "holds")], FRIDAY)
+    assert written_rows(manual) == ["| c | 8 (7 to 9) | ≤9 |"]
+
+
 def test_parts_of_one_run_share_a_line_and_a_replaced_run_leaves_none(manual: Manual) -> None:
     published.PARTS["One"] = ("a", "b", "c", "d", "e")
     manual.update_rows("One", [], {"`a`": "Monday"})
@@ -149,7 +156,7 @@ def test_real_tables_have_exactly_the_rows_that_the_manual_uses() -> None:
         used |= {(line.table, name) for line in lines for name in (*line.metrics, line.peer_metric) if name}
     present = {(title, row[0]) for title in published.PARTS for row in Manual().rows(title)}
     assert used <= present
-    linked_as_a_whole = {"The REST API", "The event pipeline", "Console", "A large board"}
+    linked_as_a_whole = {"The REST API", "The event pipeline", "The inbox", "Console", "A large board"}
     assert [name for title, name in present - used if title not in linked_as_a_whole] == []
 
 

@@ -1,0 +1,1 @@
+"""The only app of the project that `./board bench inbox` measures."""
