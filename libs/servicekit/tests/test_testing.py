@@ -155,6 +155,17 @@ def test_a_record_goes_through_its_topics_decoder(received: list[Envelope], monk
 
 
 @on_sqlite
+@pytest.mark.parametrize("bare", [False, True])
+def test_headers_reach_the_test_and_the_handler(received: list[Envelope], bare: bool) -> None:
+    with unit_of_work():
+        publish(replace(PLACED, headers={"tenant": "차"}, bare=bare))
+    (event,) = published()
+    deliver(event)
+    assert event.headers["tenant"] == received[0].headers["tenant"] == "차"
+    assert received[0].data == {"price": "1.50"}
+
+
+@on_sqlite
 def test_a_tombstone_is_delivered_once_to_a_handler_that_asks(received: list[Envelope]) -> None:
     with pytest.raises(AssertionError, match="no handler takes"):
         deliver(Record("orders", None, b"7"))

@@ -172,6 +172,7 @@ class Envelope(Generic[Data_co]):
       republish began.
     - `topic`, `partition` and `offset` say where a consumer has read the event. They are not part of the event itself.
     - `is_tombstone` says that its record has no value, which on a compacted topic deletes the key.
+    - `headers` are those of its record, as texts. Bytes that are not UTF-8 are escaped.
     - `traceparent` is the W3C trace context of an event that was published inside a trace.
     """
 
@@ -192,6 +193,7 @@ class Envelope(Generic[Data_co]):
     partition: int | None = field(default=None, compare=False)
     offset: int | None = field(default=None, compare=False)
     is_tombstone: bool = field(default=False, compare=False)
+    headers: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
 
 
 def format_time(time: datetime) -> str:

@@ -43,8 +43,8 @@ def deliver(event: "Envelope | NewEvent | Record") -> Envelope:
     """Call the inbox's handlers for an event, in one transaction, as the worker does. Returns the event as they have got it.
 
     A `NewEvent` gets a new id each time. An `Envelope` keeps its id, so a second delivery is a duplicate and calls no handler.
-    An `Envelope` has no headers, and one with a `dict` is sent whole. For headers or a bare `dict`, pass a `NewEvent`. A `Record`
-    is what another program has written. It goes through its topic's decoder, at a new offset each time unless it has one.
+    An `Envelope` with a `dict` is sent whole. For a bare `dict`, pass a `NewEvent`. A `Record` is what another program has
+    written. It goes through its topic's decoder, at a new offset each time unless it has one.
 
     Nothing is retried: an exception of a decoder or a handler, also `RetryLater`, reaches the caller, and the transaction is
     rolled back. Raises AssertionError if no handler takes this type on this topic, and ValueError or BadEvent for an event that
@@ -122,13 +122,15 @@ def _record_of(event: "Envelope | NewEvent | Record") -> Record:
         return _record_of_row(outbox_row(event, now()))
     topic = topic_of(event.type, event.topic)
     payload = None if event.is_tombstone else event.data
+    # CloudEvents' own headers are made anew from the event.
+    headers = {name: text.encode() for name, text in event.headers.items() if not name.startswith(("ce_", "content-type"))}
     if payload is None or isinstance(payload, bytes):
         from servicekit.outbox import keys, models, records  # noqa: PLC0415
 
         mode = records.Mode.TOMBSTONE if payload is None else records.Mode.BARE
-        value = records.with_options(encode(replace(event, data={})), mode, {}, payload)
+        value = records.with_options(encode(replace(event, data={})), mode, headers, payload)
         return _record_of_row(models.OutboxEvent(topic=topic, key=keys.for_column(event.subject), value=value))
-    return Record(topic, encode(event), event.subject.encode(), {"content-type": CONTENT_TYPE.encode()})
+    return Record(topic, encode(event), event.subject.encode(), headers | {"content-type": CONTENT_TYPE.encode()})
 
 
 def _as_bytes(value: object) -> bytes | None:

@@ -158,6 +158,17 @@ def test_a_record_at_the_same_offset_of_a_recreated_topic_is_another_event():
     assert first.id != second.id
 
 
+def test_a_misspelt_type_or_topic_is_logged_once(name, running, send, caplog):
+    decodes(name)(plain_json)
+    decodes("misspelt")(plain_json)
+    handles("joind", topic=name)(print)
+    for _ in range(3):
+        send({"type": "joined"})
+    consume(running, 3)
+    assert caplog.text.count(f"skipping records of {name}: events of type 'joined' are not handled here") == 1
+    assert caplog.text.count("is not used") == caplog.text.count("the decoder of misspelt is not used") == 1
+
+
 @pytest.mark.quick
 def test_binary_ids_and_keys_stay_different():
     records = [Record("orders", b"{}", text, {"id": text}) for text in (b"\x80", b"\x81")]
@@ -182,7 +193,7 @@ def test_mistakes_with_decoders_are_explained():
         decodes("orders")(plain_json)
     with pytest.raises(TypeError, match=r"must return record.event\(...\) or None, found dict"):
         make_inbox().decode_record(Record("orders", b"{}"))
-    with pytest.raises(BadEvent, match="pass `type` or `type_field`"):
+    with pytest.raises(BadEvent, match="`type_field` names the field"):
         plain_json(Record("orders", b"{}"))
     with pytest.raises(BadEvent, match="id: it is empty"):
         plain_json(Record("orders", b'{"type": "placed", "id": ""}'), id_field="id")

@@ -86,6 +86,7 @@ def test_the_setting_says_where_a_new_topic_begins(shop, running, settings, capl
         shop.wait_for(5, 1)
     assert sorted(shop.handled) == expected
     assert (f"replaces the committed offsets of the group {shop.topic}: {shop.topic}-0 at 3." in caplog.text) == (start is None)
+    assert (f"has no committed offset in {shop.topic}-1," in caplog.text) == (start == "committed")
 
 
 def test_latest_skips_nothing_that_comes_after_the_first_start(shop, running, settings):

@@ -72,12 +72,14 @@ class FailedRecords:
         # The timestamp identifies the record. The event's id would not, if a decoder made a new one for each try.
         delay = self._retries.schedule(partition, message, str(message.timestamp()[1]), error)
         outlook = "it has no try left" if delay is None else f"the next try is in {delay:g} s"
+        place = f"{step.topic}-{step.partition} offset {message.offset()}"
         if envelope is None:
-            log.error("%s-%d at offset %d was not decoded; %s", *partition, message.offset(), outlook, exc_info=error)
+            log.error("the decoder failed at %s; %s", place, outlook, exc_info=error)
         elif isinstance(error, RetryLater):
             log.warning("event %s of type %s is postponed by %r; %s", envelope.id, envelope.type, error, outlook)
         else:
-            log.error("event %s of type %s has no effect; %s", envelope.id, envelope.type, outlook, exc_info=error)
+            event = f"event {envelope.id} of type {envelope.type}"
+            log.error("%s has no effect; %s. Its handler failed at %s", event, outlook, place, exc_info=error)
         if delay is None:
             culprit = "effect" if envelope else "decoder"
             self.dead_letter(message, step, f"the {culprit} failed {self._retries.count(partition)} times: {error!r}")

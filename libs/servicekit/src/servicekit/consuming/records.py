@@ -100,7 +100,11 @@ class Record:
             partition=self.partition,
             offset=self.offset,
             is_tombstone=self.value is None,
+            headers=self._header_texts(),
         )
+
+    def _header_texts(self) -> dict[str, str]:
+        return {name: text for name in self.headers if (text := self.header(name)) is not None}
 
     def _place_id(self) -> str:
         """The timestamp and the contents distinguish this record from one at the same offset of a recreated topic."""
@@ -140,14 +144,19 @@ def read_cloud_event(record: Record, types: Container[str]) -> Envelope:
     A tombstone has the type TOMBSTONE, unless its headers name one of `types`. Raises UnknownType if the type is not in `types`,
     NewerVersion if the data is too new, and BadEvent if the event is invalid.
     """
-    is_tombstone = record.value is None
-    if is_tombstone and not (_is_binary(record) and record.header("ce_type") in types):
+    is_tombstone, headers = record.value is None, record._header_texts()
+    if is_tombstone and not (_is_binary(headers) and headers.get("ce_type", "") in types):
         if TOMBSTONE not in types or record.key is None:
             raise UnknownType(TOMBSTONE)
         return record.event(TOMBSTONE, {})
-    attributes = read_attributes(_fields(record, types), types, partial(_defaults, record))
+    attributes = read_attributes(_fields(record.value, headers, types), types, partial(_defaults, record))
     envelope: Envelope = Envelope(
-        **attributes, topic=record.topic, partition=record.partition, offset=record.offset, is_tombstone=is_tombstone
+        **attributes,
+        topic=record.topic,
+        partition=record.partition,
+        offset=record.offset,
+        is_tombstone=is_tombstone,
+        headers=headers,
     )
     if envelope.type in KINDS and record.key != envelope.subject.encode():  # Types with a registered schema are keyed by subject.
         raise BadEvent("subject", f"it is {envelope.subject!r}, the record's key is {record.key!r}")
@@ -158,29 +167,25 @@ def _defaults(record: Record) -> dict[str, str]:
     return {"subject": (record.key or b"").decode(errors="replace"), "time": format_time(record._time())}
 
 
-def _is_binary(record: Record) -> bool:
-    """Return whether the record is a CloudEvent in binary mode."""
-    if record.header("ce_specversion") is None:
-        return False
-    return not (record.header("content-type") or "").startswith("application/cloudevents")
+def _is_binary(headers: Mapping[str, str]) -> bool:
+    """Return whether a record with these headers is a CloudEvent in binary mode."""
+    return f"{_PREFIX}specversion" in headers and not headers.get("content-type", "").startswith("application/cloudevents")
 
 
-def _fields(record: Record, types: Container[str]) -> dict[str, Any]:
+def _fields(value: bytes | None, headers: Mapping[str, str], types: Container[str]) -> dict[str, Any]:
     """Return the event's attributes and data: from the value in structured mode, or also from the headers in binary mode."""
     # For tracing, prefer the header: it names the span that sent the record, a closer parent than the span in the event.
-    traceparent = record.header("traceparent")
-    context = {} if traceparent is None else {"traceparent": traceparent}
-    if not _is_binary(record):
-        return parse_object(record.value) | context
-    texts = {name.removeprefix(_PREFIX): record.header(name) for name in record.headers if name.startswith(_PREFIX)}
-    fields: dict[str, Any] = {name: text for name, text in texts.items() if text is not None}
+    context = {"traceparent": headers["traceparent"]} if "traceparent" in headers else {}
+    if not _is_binary(headers):
+        return parse_object(value) | context
+    fields: dict[str, Any] = {name.removeprefix(_PREFIX): text for name, text in headers.items() if name.startswith(_PREFIX)}
     # The data of other types need not be JSON.
     if "type" in fields and fields["type"] not in types:
         raise UnknownType(fields["type"])
     for name in fields.keys() & NUMBERS:  # The integer attributes, which headers carry as text.
         if _NUMBER.fullmatch(fields[name]):
             fields[name] = int(fields[name])
-    return fields | context | {"data": parse_object(record.value) if record.value else None}
+    return fields | context | {"data": parse_object(value) if value else None}
 
 
 def headers_of(message: "Message") -> Headers:

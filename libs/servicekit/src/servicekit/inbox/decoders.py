@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from servicekit.consuming.records import BadId, Record, read_cloud_event
-from servicekit.consuming.subscriptions import matches
+from servicekit.consuming.subscriptions import is_pattern, matches
 from servicekit.envelope import BadEvent, Envelope, UnknownType, parse_object
 
 Decoder = Callable[[Record], Envelope | None]
@@ -54,7 +54,9 @@ def plain_json(record: Record, *, type: str | None = None, type_field: str = "ty
     data = parse_object(record.value)
     event_type = type or record.header("ce_type") or data.get(type_field)
     if not isinstance(event_type, str):
-        raise BadEvent(type_field, f"a text is needed, found {event_type!r}", "; pass `type` or `type_field` to plain_json")
+        raise BadEvent(
+            type_field, f"a text is needed, found {event_type!r}", "; `type_field` names the field, or `type` gives the type"
+        )
     if id_field is None or record.header("ce_id"):
         return record.event(event_type, data)
     event_id = data.get(id_field)
@@ -80,7 +82,7 @@ def decode(record: Record, types: Container[str]) -> Envelope:
             raise
         raise UnknownType(error.event_type) from None
     if envelope is None:
-        raise UnknownType("what the decoder has skipped")
+        raise UnknownType("None, as the decoder returns it")
     if not isinstance(envelope, Envelope):
         raise TypeError(f"the decoder of {record.topic} must return record.event(...) or None, found {type(envelope).__name__}")
     if envelope.type not in types:
@@ -88,6 +90,11 @@ def decode(record: Record, types: Container[str]) -> Envelope:
     if envelope.offset is None:  # The decoder has built the event by itself.
         return replace(envelope, topic=record.topic, partition=record.partition, offset=record.offset)
     return envelope
+
+
+def topic_names() -> list[str]:
+    """Return the topics that have a decoder under their own name, and not by a pattern."""
+    return [name for name in _decoders if not is_pattern(name)]
 
 
 def _bypasses_decoder(record: Record, registration: _Registration) -> bool:

@@ -5,6 +5,7 @@ transaction. So those writes happen once, wherever a process dies, and also if t
 (`positions.KEEP`). A `Step` is a compare-and-set of one partition's position.
 """
 
+import logging
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
@@ -24,7 +25,7 @@ from servicekit.consuming.runner import GroupConsumer
 from servicekit.consuming.subscriptions import matches
 from servicekit.correlation import correlated
 from servicekit.db.sqlite_lock import write_lock
-from servicekit.envelope import Envelope, EventType, topic_of
+from servicekit.envelope import Envelope, EventType, UnknownType, topic_of
 from servicekit.inbox import decoders, deduplication
 from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, check_handler
 from servicekit.inbox.commit_callbacks import CommitCallbacks
@@ -34,6 +35,8 @@ from servicekit.inbox.positions import TablePositions
 from servicekit.inbox.starting import StartingPositions, configured_start
 from servicekit.runtime import project
 
+log = logging.getLogger(__name__)
+_SKIPPED_TYPES_MAX = 100
 Handler = Callable[[Envelope], Any]
 H = TypeVar("H", bound=Handler)
 Data = TypeVar("Data")
@@ -100,6 +103,7 @@ class Inbox:
         self.types: Container[str] = handlers.keys()
         self._handlers = handlers
         self.topics = sorted(topics)
+        self._skipped_types: set[tuple[str, str]] = set()  # The topics and types that have been logged.
 
     def reads(self, topic: str) -> bool:
         return any(matches(pattern, topic) for pattern in self.topics)
@@ -128,7 +132,14 @@ class Inbox:
         return found
 
     def decode_record(self, record: Record) -> Envelope:
-        return decoders.decode(record, self.types)
+        """Return the event in a record. The first one of each skipped type is logged, which reveals a misspelt type."""
+        try:
+            return decoders.decode(record, self.types)
+        except UnknownType as skipped:
+            if (record.topic, skipped.type) not in self._skipped_types and len(self._skipped_types) < _SKIPPED_TYPES_MAX:
+                self._skipped_types.add((record.topic, skipped.type))
+                log.info("skipping records of %s: %s", record.topic, skipped)
+            raise
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         """Handle one event and advance the position in one transaction. A replayed event leaves the position as it is."""
@@ -218,6 +229,9 @@ def make_consumer() -> GroupConsumer | None:
     inbox = make_inbox()
     if not inbox.topics:
         return None
+    for topic in decoders.topic_names():
+        if not inbox.reads(topic):
+            log.warning("the decoder of %s is not used, because no handler names that topic", topic)
     if not connections[database()].settings_dict["AUTOCOMMIT"]:
         raise ImproperlyConfigured(f"the inbox needs AUTOCOMMIT in the database {database()}: Django commits nothing without it")
     # Let the broker create a topic that nobody has published to yet, if its own settings allow that.

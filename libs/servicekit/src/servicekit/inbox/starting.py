@@ -127,9 +127,16 @@ class StartingPositions(TablePositions):
             self._warn_of_committed_offsets(new_partitions)
         elif new_partitions and self._start not in (None, EARLIEST, LATEST):
             try:
-                self._store_new(self._places().offsets(new_partitions, self._start))
+                offsets = self._places().offsets(new_partitions, self._start)
             except KafkaException as error:
                 raise _no_start(error) from error
+            if uncommitted := ", ".join(
+                f"{topic}-{number}" for topic, number in new_partitions if (topic, number) not in offsets
+            ):
+                log.warning(
+                    "the group %s has no committed offset in %s, so reading begins at the start", self._group, uncommitted
+                )
+            self._store_new(offsets)
         return super().begin(wanted)
 
     def _places(self) -> Places:
