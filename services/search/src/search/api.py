@@ -4,16 +4,13 @@ A query without matches is retried with "stems": its Korean words without their 
 """
 
 import hashlib
-import re
-from datetime import datetime
 from typing import Any
 
 from board_rules.reading.lag import may_be_stale_field
 from board_rules.reading.routes import scope_of
+from board_rules.search_query import BY_STEMS, MomentField, SearchCursorField
 from django.core.exceptions import PermissionDenied
-from drf_spectacular.drainage import set_override
-from drf_spectacular.types import OpenApiTypes
-from drf_spectacular.utils import extend_schema, extend_schema_field
+from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -30,34 +27,6 @@ from search.ranking import BLOCK, Cursor
 from search.tables import LIVE
 
 KINDS = ("article", "comment")
-# Ends the cursor if the results are for the stems, so later pages use the stems too, even if the typed query matches by then.
-BY_STEMS = "-s"
-_RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:[0-5]\d)", re.ASCII)
-
-
-@extend_schema_field(OpenApiTypes.DATETIME)
-class MomentField(serializers.Field[datetime, Any, str, Any]):
-    """An RFC 3339 timestamp with a UTC offset."""
-
-    default_error_messages = {"invalid": "a time such as 2026-03-01T00:00:00Z is needed; write a + as %2B"}  # noqa: RUF012
-
-    def to_internal_value(self, data: Any) -> datetime:
-        try:
-            return datetime.fromisoformat(data.upper() if _RFC_3339.fullmatch(data.upper()) else "")  # The empty string fails.
-        except ValueError:
-            self.fail("invalid")
-
-
-class _SearchCursorField(CursorField):
-    """The first three numbers of a `ranking.Cursor`, or all six."""
-
-    def __init__(self) -> None:
-        first_numbers = f"[012]-(0|{ID})-[0-9]{{1,2}}"
-        short_form = f"{first_numbers}({BY_STEMS})?"
-        long_form = f"{first_numbers}(-(0|{ID})){{3}}({BY_STEMS})?"
-        super().__init__(f"{short_form}|{long_form}")
-        # With separate alternatives, a comparison of two releases' OpenAPI documents can tell that the short form stays valid.
-        set_override(self, "field", {"type": "string", "pattern": f"^({short_form})?$|^{long_form}$"})
 
 
 class SearchQuery(PageQuery):
@@ -72,7 +41,7 @@ class SearchQuery(PageQuery):
     since = MomentField(default=None, help_text="Written at this time or later.")
     until = MomentField(default=None, help_text="Written before this time.")
     sort = serializers.ChoiceField(selectors.SORTS, default=selectors.RELEVANCE)
-    cursor = _SearchCursorField()
+    cursor = SearchCursorField()
 
 
 class MarkedOutput(serializers.Serializer[Any]):

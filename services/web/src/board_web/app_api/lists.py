@@ -5,6 +5,7 @@ from http import HTTPStatus
 from typing import Any
 
 from board_rules.reading.lag import may_be_stale_field
+from board_rules.search_query import MomentField, SearchCursorField
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -26,8 +27,6 @@ from board_web.pages.views import search
 from board_web.ui.people import picture_path
 from board_web.ui.reading import reader_of
 
-_PARAMETER_MAX = 200  # The length of a cursor or a time. The search service checks their forms.
-
 
 class PopularListQuery(serializers.Serializer[Any]):
     period = serializers.ChoiceField(list(rankings.PERIODS), required=False, help_text="Default: the shortest that has posts.")
@@ -47,6 +46,14 @@ class PopularListView(ReaderView):
         return share_with_guests(request._request, Response(home_output.ranking_as_json(ranking)), *LIST_GROUPS)
 
 
+class _ForwardedMomentField(MomentField):
+    """A valid time as the caller has written it, for the search service."""
+
+    def to_internal_value(self, data: Any) -> Any:
+        super().to_internal_value(data)
+        return data
+
+
 class SearchListQuery(PageQuery):
     q = StringField(
         allow_blank=True, max_length=search.UNCOMPOSED_MAX, help_text="Words that must all occur; quotes make a phrase."
@@ -54,10 +61,10 @@ class SearchListQuery(PageQuery):
     kind = serializers.ChoiceField(("article", "comment"), required=False, help_text="Omit it for both.")
     board_id = IdField(required=False)
     writer_id = IdField(required=False)
-    since = StringField(required=False, max_length=_PARAMETER_MAX, help_text="Written at this time (RFC 3339) or later.")
-    until = StringField(required=False, max_length=_PARAMETER_MAX, help_text="Written before this time.")
+    since = _ForwardedMomentField(required=False, help_text="Written at this time or later.")
+    until = _ForwardedMomentField(required=False, help_text="Written before this time.")
     sort = serializers.ChoiceField(list(search.SORTS), default="relevance")
-    cursor = StringField(required=False, allow_blank=True, max_length=_PARAMETER_MAX, help_text="The last `next_cursor`.")
+    cursor = SearchCursorField()
 
 
 class FoundTextOutput(serializers.Serializer[Any]):
