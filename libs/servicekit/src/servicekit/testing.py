@@ -114,8 +114,8 @@ def _is_json_object(value: bytes | None) -> bool:
 def _record_of(event: "Envelope | NewEvent | Record") -> Record:
     """Return the record that a publisher would send for this event."""
     if isinstance(event, Record):  # As Kafka's client does, take a text for its bytes in UTF-8.
-        headers = {name: _as_bytes(value) for name, value in event.headers.items()}
-        return replace(event, key=_as_bytes(event.key), value=_as_bytes(event.value), headers=headers)
+        encoded = {name: _as_bytes(value) for name, value in event.headers.items()}
+        return replace(event, key=_as_bytes(event.key), value=_as_bytes(event.value), headers=encoded)
     if not isinstance(event, Envelope):
         from servicekit.outbox.publishing import now, outbox_row  # noqa: PLC0415
 
