@@ -26,6 +26,7 @@ group = ConsumerGroup(settings.GROUP, topics=[ARTICLE_TOPIC, COMMENT_TOPIC])
 @group.handles(article.CREATED)
 @group.handles(article.UPDATED)
 def written(document: Document, event: Envelope[article.Written]) -> Document:
+    """An article that staff show again, or that its author empties, arrives as an update too."""
     document = take_written(document, event.data, board_zone())
     document = take_totals(document, event)
     return people.take_author(document, event.data["writer_id"])

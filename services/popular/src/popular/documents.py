@@ -22,7 +22,7 @@ class Content(TypedDict):
     deleted: bool  # Also true while it is hidden. It then has no title and no writer.
     title: NotRequired[str]
     writer_id: NotRequired[str]
-    imported: NotRequired[bool]  # An imported article is in no ranking.
+    imported: NotRequired[bool]  # It was copied from another forum or a mailing list, and is in no ranking.
     emptied: NotRequired[bool]  # Its author has deleted its texts or has left, while its comments stay.
 
 

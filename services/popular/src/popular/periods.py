@@ -1,7 +1,8 @@
 """The ranking of a period: the articles created in the last 24 hours, 7 days or 30 days, by their present counts.
 
 Likes, comments and views count different people other than the author. `people` works out the first two from the events.
-No event names a reader, so the web service counts the viewers, and publishes only their number.
+No event names a reader, so the web service counts the viewers, and publishes only their number. The guests of one network
+are one viewer.
 A score does not depend on the clock. There is a sorted set for each day of creation, and a read merges those of its period.
 """
 

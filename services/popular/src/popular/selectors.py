@@ -90,7 +90,10 @@ def period_list(period: str, scope: Scope = UNRESTRICTED, size: int = SIZE) -> P
 
 
 def _best(index: str | tuple[str, ...], is_listed: Callable[[Document], bool], scope: Scope, size: int) -> _Best:
-    """Return the best articles of one or several sorted sets. While the consumer lags, the article service confirms them."""
+    """Return the best articles of one or several sorted sets. While the consumer lags, the article service confirms them.
+
+    Of two with the same score, the newer one comes first, because Valkey then orders by the id, which grows with time.
+    """
     articles: dict[str, Document] = {}
     is_unconfirmed = False
     # A `Ranking` is a page of the sorted sets. It is larger for a caller from whom private articles may be hidden.
