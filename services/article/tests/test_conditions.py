@@ -161,6 +161,16 @@ def test_if_unmodified_since_is_evaluated_unless_there_is_if_match() -> None:
     assert edit(path, "June", condition | {"If-Match": etag}).status_code == 200
 
 
+@on_sqlite
+def test_a_date_does_not_let_a_retried_edit_bring_back_a_deleted_text() -> None:
+    path, _ = write()
+    condition = {"If-Unmodified-Since": http_date((timezone.now() + timedelta(hours=1)).timestamp())}
+    assert edit(path, "May", condition).status_code == 200
+    assert client_of(AUTHOR).delete(f"{path}/text").status_code == 204
+    assert edit(path, "May", condition).status_code == 409
+    assert Article.objects.get().content == ""
+
+
 @pytest.mark.ci
 def test_only_one_of_concurrent_edits_with_the_same_date_succeeds() -> None:
     path, _ = write()

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from article import withdrawing
 from article.models import Article, PollBackfill
+from article.services import emptied_filter
 from article.upkeep import poll_backfill
 from article.upkeep.importing import articles_import
 from article.upkeep.republishing import Articles
@@ -187,3 +188,13 @@ def test_upgrade_marks_emptied_articles_and_publishes_each_once_in_a_new_version
         (2, "article.hidden", 3, None),
         (IMPORT_MARK, "article.updated", 3, True),
     ]
+
+
+def test_a_flagged_article_that_still_has_something_to_erase_is_emptied(database: Any) -> None:
+    """The upgrade looks only at the title and the content. The poll stands in here for an optional text."""
+    author = client_of(5)
+    article_id = author.post("/v1/articles", {"board_id": "1", "title": "[deleted]", "content": "x"}, JSON).json()["id"]
+    Article.objects.update(content="", is_emptied=True, poll={"question": "본문", "options": ["a", "b"]})
+    assert not Article.objects.filter(emptied_filter()).exists()
+    assert author.delete(f"/v1/articles/{article_id}/text").status_code == 204
+    assert Article.objects.get(emptied_filter()).poll is None

@@ -189,7 +189,7 @@ def _require_current(article: Article, version: int | None, if_match: str | None
     etags.require_match(if_match, article)
     if version is not None and article.version != version:
         raise VersionChanged(article)
-    if version is None and if_match in (None, "*") and article.is_emptied:
+    if version is None and not etags.is_specific(if_match) and article.is_emptied:
         raise FieldConflict("version", f"its text was deleted; to write a new one, send version {article.version}", "deleted")
 
 
@@ -234,7 +234,8 @@ def article_empty(*, article_id: int, by: Caller, if_match: str | None = None) -
             audiences.require_readable(article, by)  # NotFound comes first, so that a private article stays secret.
             raise PermissionDenied("only its author may empty an article")
         # Stop if it is empty already. Deleting an account repeats this call, which must not undo a pin that staff set since.
-        if article.is_emptied:
+        # The upgrade may have flagged an article that still has an optional text or attribute, so the flag is not enough.
+        if article.is_emptied and _has_values(article, _empty_values()):
             return
         etags.require_match(if_match, article)
         for name, value in _empty_values().items():
@@ -259,8 +260,12 @@ def _empty_values() -> dict[str, Any]:
 
 
 def emptied_filter() -> Q:
-    """Return the condition that selects emptied articles in a query."""
-    return Q(is_emptied=True)
+    """Return the condition that selects emptied articles in a query, which have nothing left to erase."""
+    condition = Q(is_emptied=True)
+    for name, value in _empty_values().items():
+        # For a JSONField, a comparison with None would mean JSON's null.
+        condition &= Q((f"{name}__isnull", True)) if value is None else Q((name, value))
+    return condition
 
 
 def like_set(*, article_id: int, user_id: int, liked: bool, by: Caller | None = None) -> Article:

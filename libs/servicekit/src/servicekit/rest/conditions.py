@@ -52,7 +52,7 @@ class ConditionsMiddleware:
         if refusal is None and _IF_UNMODIFIED_SINCE in conditions:
             refusal = _evaluate_date(conditions[_IF_UNMODIFIED_SINCE], current)
             if etag:  # The view then also refuses an edit that is committed between this reading and its lock.
-                request.META[_IF_MATCH] = etag
+                request.META[_IF_MATCH] = etags.ImpliedMatch(etag)
         return refusal
 
     def _read_target(self, request: HttpRequest) -> HttpResponseBase:

@@ -81,6 +81,17 @@ def respond(request: Request, body: Mapping[str, Any], status_code: int = status
     return Response(body, status=status_code, headers={"ETag": etag})
 
 
+class ImpliedMatch(str):
+    """An `If-Match` that the client has not sent. `conditions` puts it in the place of a date that it has found to hold."""
+
+    __slots__ = ()
+
+
+def is_specific(if_match: str | None) -> bool:
+    """Return whether the client has sent an ETag, and so has seen a version. `*` and a date prove no such thing."""
+    return if_match not in (None, _ANY) and not isinstance(if_match, ImpliedMatch)
+
+
 def if_match_of(request: Request) -> str | None:
     """Return the request's header `If-Match`, or None if it has none."""
     if_match: str | None = request.META.get("HTTP_IF_MATCH")  # `conditions` may have set it after `headers` was cached.
