@@ -332,6 +332,7 @@ class BoardServices:
                 "score": 3 * article["like_count"] + 2 * article["comment_count"],
                 "view_count": 0,
                 **{name: article[name] for name in ("board_id", "title", "like_count", "comment_count", "writer_id")},
+                "is_emptied": article["is_emptied"],
                 "created_at": article["created_at"],
                 "totals": {"like_count": article["like_count"], "comment_count": article["comment_count"], "view_count": 0},
             }

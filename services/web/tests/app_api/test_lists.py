@@ -196,6 +196,12 @@ def test_the_next_best_replace_the_popular_posts_of_blocked_people(app: Client, 
     assert re.findall(r'href="/a/(\d+)"', jun.get("/popular").html) == ids[2:12]
 
 
+def test_todays_list_says_which_posts_are_emptied(app: Client, services: BoardServices) -> None:
+    services.article(like_count=2, title="[deleted]", content="", is_emptied=True)
+    services.article(like_count=1)
+    assert [item["is_emptied"] for item in app.get("/v1/home").json()["popular"]] == [True, False]
+
+
 def test_search_names_writers_and_hides_blocked_people(app: Client, join: Join, services: BoardServices) -> None:
     jun, pest = join("jun"), join("pest")
     post = services.article(title="Spam", writer_id=pest.id)

@@ -111,6 +111,27 @@ def test_new_comments_on_a_later_page_are_still_marked_after_following_the_link(
 
 
 @pytest.mark.ci
+def test_own_comment_on_a_later_page_is_not_announced_as_new(join: Join, post: str, write: Write) -> None:
+    minji = join("minji")
+    for _ in range(120):
+        write()
+    for page in ("", "?after=100"):
+        minji.get(f"/a/{post}{page}")
+    write(writer_id=minji.id)
+    assert 'data-key="new"' not in minji.get(f"/a/{post}").html
+    write()
+    assert 'data-key="new"' in minji.get(f"/a/{post}").html
+
+
+@pytest.mark.ci
+def test_author_who_never_opened_the_post_is_led_to_its_first_new_comment(join: Join, services: BoardServices) -> None:
+    minji = join("minji")
+    post = services.article(writer_id=minji.id, created_at=format_time(datetime.now(UTC) - timedelta(hours=1)))["id"]
+    first = services.comment(post, created_at=format_time(datetime.now(UTC)))["id"]
+    assert minji.get(f"/a/{post}/comments/new").location.endswith(f"#c{first}")
+
+
+@pytest.mark.ci
 @pytest.mark.parametrize("since", ["x", "2026-13-45T00:00:00.000Z", "\x00"])
 def test_invalid_since_parameter_still_shows_the_thread(join: Join, guest: Visitor, post: str, since: str) -> None:
     for visitor in (join("minji"), guest):

@@ -5,11 +5,10 @@ EXACT_MAX hashes (4 KB), and after that a HyperLogLog, a sketch of at most 12 KB
 runs the script, in one atomic step with counting the view.
 """
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 from django.conf import settings
 from servicekit.ids import made_at
-from servicekit.outbox.publishing import now
 
 COUNTED_FOR = timedelta(days=30)  # The longest period of the popular posts.
 EXACT_MAX = 512  # Up to this size, Valkey stores a set of integers in 8 bytes for each.
@@ -45,7 +44,7 @@ end
 
 def seconds_left(article_id: int) -> int:
     """Return for how much longer a post's viewers are counted, or 0. A post's id has the time of its creation."""
-    age = max(now() - made_at(article_id), timedelta())
+    age = max(datetime.now(UTC) - made_at(article_id), timedelta())
     return max(int((COUNTED_FOR - age).total_seconds()), 0)
 
 

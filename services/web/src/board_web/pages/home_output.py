@@ -59,6 +59,7 @@ class HomeArticleOutput(HomeEntryFields):
 class HomePopularOutput(HomeEntryFields):
     article_id = IdField()
     score = serializers.FloatField()
+    is_emptied = serializers.BooleanField(default=False, help_text="Whether its author has deleted it or left. Comments stay.")
 
 
 class RankedTermOutput(serializers.Serializer[Any]):
@@ -159,4 +160,4 @@ def article_as_json(article: Mapping[str, Any]) -> Json:
 
 
 def _popular(article: Mapping[str, Any]) -> Json:
-    return _entry(article, _POPULAR_FIELDS) | {"score": float(article["score"])}
+    return _entry(article, _POPULAR_FIELDS) | {"score": float(article["score"]), "is_emptied": article.get("is_emptied", False)}

@@ -21,6 +21,7 @@ from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Article, Comment, ThreadPage
+from board_web.moderation.blocks import ids_blocked_by
 from board_web.visits.recording import Seen, visits
 
 Json = dict[str, Any]
@@ -131,6 +132,16 @@ def record_visit(user: User, article: Article, comments: ThreadPage) -> None:
         visits.note(user.id, int(article["id"]), this_visit)
 
 
+def _has_new_after(until: str, article: Article, user: User) -> bool:
+    """Return whether the thread has a comment after this time that counts as new. Its last one may be the member's own."""
+    if (article.get("last_comment_at") or "") <= until:
+        return False
+    rest = article.copy()
+    rest["seen"], rest["new_comments"] = Seen(0, until), 1  # This estimate stays if the comment service is down.
+    count_exactly(ids_blocked_by(user), [rest], user)
+    return rest["new_comments"] > 0
+
+
 def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPage) -> Json:
     """Set `is_new` on a page's comments and record the visit. Call `read_counts.add_views` first, which sets `seen`.
 
@@ -139,7 +150,7 @@ def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPa
     seen: Seen | None = article.get("seen")
     since = since_of(request) or (seen.until if seen is not None else None)
     until = _seen_now(article, comments).until
-    has_newer_elsewhere = (article.get("last_comment_at") or "") > until
+    has_newer_elsewhere = since is not None and bool(comments["next_cursor"]) and _has_new_after(until, article, user)
     if request.method == "GET" and "prefetch" not in request.headers.get("Sec-Purpose", ""):  # A prefetch is not a visit.
         record_visit(user, article, comments)
     if since is None or (since >= until and not has_newer_elsewhere):

@@ -39,14 +39,14 @@ def add_marks(articles: list[Article], reader: User) -> None:
 def _mark(articles: list[Article], reader: User, last_visits: dict[int, Seen]) -> None:
     since = unread.since(reader)  # Older posts never count as unread.
     for article in articles:
-        visit = last_visits.get(int(article["id"])) or _visit_of_author(article, reader)
+        visit = last_visits.get(int(article["id"])) or visit_of_author(article, reader)
         if visit is not None:
             article["seen"], article["new_comments"] = visit, new_comments.count(article, visit)
         elif not is_imported(article["id"]) and not article.get("is_emptied"):
             article["is_unread"] = article["created_at"] > since and article["writer_id"] != str(reader.id)
 
 
-def _visit_of_author(article: Article, reader: User) -> Seen | None:
+def visit_of_author(article: Article, reader: User) -> Seen | None:
     """Count writing a post as a visit, since an app need not open it afterwards. It expires like a recorded one."""
     if article["writer_id"] != str(reader.id) or is_imported(article["id"]):
         return None

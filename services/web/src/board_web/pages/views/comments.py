@@ -29,7 +29,7 @@ from board_web.pages import audiences, new_comments
 from board_web.pages.composing import Composer
 from board_web.pages.corrections import correction_of
 from board_web.pages.forms import CommentCorrectionForm, CommentEditForm, CommentForm
-from board_web.pages.read_counts import seen_by
+from board_web.pages.read_counts import seen_by, visit_of_author
 from board_web.pages.views.articles import COMMENTS
 from board_web.pictures.attaching import attach, note_posted
 from board_web.ui import people
@@ -89,6 +89,8 @@ def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
     if user is not None and since is None and (seen := seen_by(user, article_id)) is not None:
         since = seen.until
     with suppress(Unavailable):  # If the comment service is down, the post is still shown.
+        if user is not None and since is None and (seen := visit_of_author(board.article(article_id, user=user), user)):
+            since = seen.until
         if user is not None and since is not None:
             place = board.first_comment_since(article_id, user, since=since, cursor=after, page_size=COMMENTS)
             if place["comment_id"] is not None:
