@@ -82,7 +82,7 @@ def test_a_hit_counts_its_view_once_for_each_reader(
         0,
     ]
     assert [views_after(), views_after(), views_after(user_agent="other"), views_after("127.0.0.2")] == [1, 1, 2, 3]
-    assert {article_id for article_id, _, _ in views} == {int(post["id"])}
+    assert {view.article_id for view in views} == {int(post["id"])}
 
 
 def test_nothing_is_cached_while_valkey_fails(join: Join, guest: Visitor, services: BoardServices, server: ValkeyServer) -> None:
