@@ -76,7 +76,7 @@ def measure(options: argparse.Namespace) -> list[Figures]:
 def arguments(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="./board bench inbox", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3, help="default %(default)s")
-    parser.add_argument("--events", type=int, default=6000, help="in each topic; default %(default)s")
+    parser.add_argument("--events", type=int, default=12_000, help="in each topic; default %(default)s")
     parser.add_argument("--ours-only", action="store_true", help="leave Apache Kafka out, and only print the results")
     parser.add_argument("--no-write", action="store_true", help="only print the results")
     options = parser.parse_args(argv)
