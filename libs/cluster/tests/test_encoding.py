@@ -25,7 +25,9 @@ CLUSTER = Cluster(
     groups_complete=True,
     transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 2, 1000, 60_000, (("orders", 0),))},
     transactions_complete=True,
-    share_groups={"workers": Group("workers", "Stable", 2, (MEMBER,), (), "share", 4)},
+    share_groups={"workers": Group("workers", "Stable", 2, (MEMBER,), (), "share", 4, (), ("orders",))},
+    failures=("The query failed.",),
+    has_quorum=False,
 )
 
 
@@ -66,3 +68,10 @@ def test_json_of_another_shape_raises_value_error(other: object) -> None:
         cluster_of(other)
     with pytest.raises(ValueError, match="this is no change"):
         change_of(other)
+
+
+def test_snapshot_of_1_3_0_is_read_without_failures_and_subscriptions() -> None:
+    group = ["readers", "Empty", 1, [], [], "classic", None, []]
+    found = cluster_of(["id", None, True, [], [], [group], [], True, [], [["Describe", "cluster", ""]]])
+    assert (found.groups["readers"].subscribed_topics, found.failures, found.has_quorum) == (None, (), True)
+    assert [denial.resource for denial in found.denied] == ["cluster"]

@@ -6,7 +6,7 @@ offsets, names, the groups that it coordinates). `Coordinated` is a group's id, 
 
 from tinykraft_cluster.merging import OFFSETS_TOPIC, Report, with_groups, with_offsets
 from tinykraft_cluster.queries import NO_NAMES, Coordinated, Overview
-from tinykraft_cluster.values import Partition
+from tinykraft_cluster.values import Member, Partition
 
 
 def test_stale_report_of_a_former_leader_does_not_override_the_current_leader() -> None:
@@ -22,3 +22,12 @@ def test_stale_report_of_a_former_leader_does_not_override_the_current_leader() 
     assert partitions[key].log_end == 90
     group = with_groups(partitions, {}, *reports)["readers"]
     assert (group.coordinator, group.positions[0].committed) == (1, 90)
+
+
+def test_partition_of_a_subscribed_topic_has_a_position_before_it_is_assigned() -> None:
+    partitions = {("orders", index): Partition("orders", index, 1, 0, (1,), (1,), log_start=0, log_end=7) for index in range(2)}
+    member = Member("reader-1", "reader", "/127.0.0.1", (("orders", 0),))
+    readers = Coordinated("readers", "Stable", (member,), {}, subscribed=frozenset({"orders"}), is_subscription_known=True)
+    group = with_groups(partitions, {}, Report(1, {}, {}, NO_NAMES, (readers,)))["readers"]
+    assert group.subscribed_topics == ("orders",)
+    assert [(position.member, position.log_end) for position in group.positions] == [("reader-1", 7), (None, 7)]

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
-from tinykraft_wire.client.exchange import LoginFailed, RequestFailed
+from tinykraft_wire.client.exchange import LoginFailed, RequestFailed, RequestUnsupported
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
@@ -26,10 +26,16 @@ class NoResponse(Exception):
     - `hangs`: the query timed out. A broker whose process is dead refuses the connection instead.
     - `refused`: a password or certificate was not accepted, so a retry will not help.
     - `denied`: the ACLs do not allow the query.
+    - `unsupported`: the broker lacks an API that the query needs, or has only versions of it that are too old.
+    - `reason`: the message, which names the broker's address and what went wrong.
     """
 
-    def __init__(self, reason: str, *, hangs: bool = False, refused: bool = False, denied: bool = False) -> None:
+    def __init__(
+        self, reason: str, *, hangs: bool = False, refused: bool = False, denied: bool = False, unsupported: bool = False
+    ) -> None:
         super().__init__(reason)
+        self.reason = reason
+        self.unsupported = unsupported
         self.hangs = hangs
         self.refused = refused
         self.denied = denied
@@ -73,9 +79,12 @@ class Conversation:
             raise NoResponse(f"{host}:{port} does not answer within {self._timeout_seconds:g} s", hangs=True) from error
         except LoginFailed as error:
             raise NoResponse(f"cannot log in at {host}:{port}: {error}", refused=True) from error
-        except (OSError, RequestFailed, KafkaError) as error:
-            denied = isinstance(error, KafkaError) and error.code in _DENIALS
-            raise NoResponse(f"{host}:{port} does not answer: {error}", denied=denied) from error
+        except RequestUnsupported as error:
+            raise NoResponse(f"{host}:{port} is too old or lacks a feature: {error}", unsupported=True) from error
+        except KafkaError as error:
+            raise NoResponse(f"{host}:{port} responds with an error: {error}", denied=error.code in _DENIALS) from error
+        except (OSError, RequestFailed) as error:
+            raise NoResponse(f"{host}:{port} does not answer: {error}") from error
 
     async def _connected(self) -> Connection:
         async with self._connecting:
@@ -99,10 +108,11 @@ async def ask_once(address: Address, question: Query[T], answer_seconds: float, 
 
 
 class Newest(Generic[T]):
-    """Holds the latest result of a repeated query, or None after a failure. At most one run of the query is in flight."""
+    """Holds the latest `result` of a repeated query, or else its `failure`. At most one run of the query is in flight."""
 
     def __init__(self) -> None:
         self.result: T | None = None
+        self.failure: NoResponse | None = None
         self.hangs = False
         self._asking: asyncio.Task[None] | None = None
 
@@ -115,9 +125,9 @@ class Newest(Generic[T]):
 
     async def _ask(self, query: Callable[[], Awaitable[T]]) -> None:
         try:
-            self.result, self.hangs = await query(), False
+            self.result, self.failure, self.hangs = await query(), None, False
         except NoResponse as error:
-            self.result, self.hangs = None, error.hangs
+            self.result, self.failure, self.hangs = None, error, error.hangs
 
     def close(self) -> None:
         if self._asking is not None:

@@ -25,7 +25,7 @@ def plain(value: object) -> Json:
     if isinstance(value, Cluster):
         maps = (tuple(mapping.values()) for mapping in (value.brokers, value.partitions, value.groups, value.transactions))
         newer_fields = value.transactions_complete, tuple(value.share_groups.values()), value.denied
-        return (value.cluster_id, value.quorum, value.groups_complete, *maps, *newer_fields)
+        return (value.cluster_id, value.quorum, value.groups_complete, *maps, *newer_fields, value.failures, value.has_quorum)
     fields = tuple(vars(value).values())
     return (type(value).__name__, *fields) if type(value).__name__ in KINDS else fields
 
@@ -34,10 +34,11 @@ def cluster_of(found: Json) -> Cluster:
     """Rebuild a snapshot from the decoded JSON that `plain` produced. Raises ValueError if it has another shape."""
     try:
         cluster_id, quorum, groups_complete, brokers, partitions, groups, *newer_fields = found
-        # Snapshots of earlier releases have no fields for transactions, share groups or denials.
+        # Snapshots of earlier releases have no fields for transactions, share groups, denials or failures.
         transactions, transactions_complete = newer_fields[:2] or ([], False)
         (share_groups,) = newer_fields[2:3] or ([],)
-        (denied,) = newer_fields[3:] or ([],)
+        (denied,) = newer_fields[3:4] or ([],)
+        failures, has_quorum = newer_fields[4:] or ([], True)
         return Cluster(
             cluster_id,
             {row[0]: Broker(*row) for row in brokers},  # The first field of a broker, group or transaction is its id.
@@ -54,6 +55,8 @@ def cluster_of(found: Json) -> Cluster:
             transactions_complete,
             {row[0]: _group(*row) for row in share_groups},
             tuple(Denial(*row) for row in denied),
+            tuple(failures),
+            has_quorum,
         )
     except (TypeError, ValueError, LookupError) as error:
         raise ValueError(f"this is no cluster: {error}") from error

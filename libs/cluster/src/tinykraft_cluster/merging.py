@@ -4,7 +4,7 @@ The functions are pure, so `snapshots` caches their results. `seen` is the clust
 beyond that, and a `Place` is a partition and an offset. `Coordinated` is a group as its coordinator reports it.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
@@ -201,10 +201,12 @@ def with_skips(
 def _group(
     group: Coordinated, coordinator: int, partitions: Mapping[TopicPartition, Partition], ages: Mapping[Place, float]
 ) -> Group:
-    """Build a group with a `Position` for each partition that is assigned to a member or has a committed offset."""
+    """Build a group with a `Position` for each partition that is assigned, has a committed offset, or is subscribed to."""
     owners = {key: member for member in group.members for key in member.assignment}
+    # A consumer may take minutes to notice a new partition, and nobody reads it meanwhile.
+    subscribed = {key for topic in group.subscribed for key in _partitions_of(topic, partitions)}
     positions = []
-    for key in sorted(group.committed.keys() | owners.keys()):
+    for key in sorted(group.committed.keys() | owners.keys() | subscribed):
         committed, partition, owner = group.committed.get(key), partitions.get(key), owners.get(key)
         log_end = None if partition is None else partition.log_end
         age = None
@@ -213,7 +215,25 @@ def _group(
         positions.append(_position(group.group_id, key, committed, partition, owner=owner, age=age))
     topics = group.subscribed | {position.topic for position in positions if position.log_end is None}
     missing = tuple(sorted(topic for topic in topics if (topic, 0) not in partitions))
-    return Group(group.group_id, group.state, coordinator, group.members, tuple(positions), group.type, group.epoch, missing)
+    return Group(
+        group.group_id,
+        group.state,
+        coordinator,
+        group.members,
+        tuple(positions),
+        group.type,
+        group.epoch,
+        missing_topics=missing,
+        subscribed_topics=tuple(sorted(group.subscribed)) if group.is_subscription_known else None,
+    )
+
+
+def _partitions_of(topic: str, partitions: Mapping[TopicPartition, Partition]) -> Iterator[TopicPartition]:
+    """Yield a topic's partitions. Kafka numbers them from zero without gaps, so no other topic has to be looked at."""
+    index = 0
+    while (topic, index) in partitions:
+        yield topic, index
+        index += 1
 
 
 def _position(

@@ -113,6 +113,7 @@ class Coordinated:
     epoch: int | None = None
     subscribed: frozenset[str] = frozenset()
     is_denied: bool = False  # The group is listed, but this client may not describe it.
+    is_subscription_known: bool = False  # The group has members, and `subscribed` has the topics of them all.
 
 
 async def overview(connection: Connection) -> Overview:
@@ -339,16 +340,24 @@ def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, A
         _check(group.error_code)
         if isinstance(group, DescribedGroup):  # a classic group
             members = tuple(map(_member, group.members))
-            topics = frozenset(topic for member in group.members for topic in _subscription(member))
-            yield group.group_id, {"state": group.group_state, "members": members, "subscribed": topics}
+            subscription = _union([_subscription(member) for member in group.members])
+            yield group.group_id, {"state": group.group_state, "members": members, **subscription}
         else:
             members = tuple(
                 Member(member.member_id, member.client_id, member.client_host, _assigned(member.assignment.topic_partitions))
                 for member in group.members
             )
-            topics = frozenset(topic for member in group.members for topic in member.subscribed_topic_names)
-            fields = {"state": group.group_state, "members": members, "epoch": group.group_epoch, "subscribed": topics}
-            yield group.group_id, fields
+            subscription = _union([_subscribed_names(member) for member in group.members])
+            yield group.group_id, {"state": group.group_state, "members": members, "epoch": group.group_epoch, **subscription}
+
+
+def _union(subscriptions: list[list[str]]) -> dict[str, Any]:
+    topics = frozenset(topic for subscription in subscriptions for topic in subscription)
+    return {"subscribed": topics, "is_subscription_known": bool(subscriptions) and all(subscriptions)}
+
+
+def _subscribed_names(member: Any) -> list[str]:
+    return [*member.subscribed_topic_names, *(topic.topic_name for topic in member.assignment.topic_partitions)]
 
 
 def _subscription(member: DescribedGroupMember) -> list[str]:

@@ -196,7 +196,13 @@ class Watch:
                 for name, group in self._cache.of(merging.with_share_groups, partitions, *reports).items()
             },
             self._denials(metadata, reports),
+            self._failures(),
+            has_quorum=self._quorum.failure is None or not self._quorum.failure.unsupported,
         )
+
+    def _failures(self) -> tuple[str, ...]:
+        failures = [(node_id, report.failure) for node_id, report in sorted(self._reports.items()) if report.failure]
+        return tuple(f"The query to broker {node_id} for its offsets and groups failed: {error}." for node_id, error in failures)
 
     def _has_all_groups(self, metadata: Overview, partitions: Mapping[TopicPartition, Partition], reports: list[Report]) -> bool:
         if (OFFSETS_TOPIC, 0) in partitions:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 TopicPartition = tuple[str, int]
-CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"  # Types of groups, as Kafka names them.
+CLASSIC, CONSUMER, SHARE, STREAMS = "classic", "consumer", "share", "streams"  # Types of groups, as Kafka names them.
 WITHOUT_MEMBERS = ("Empty", "Dead")  # The states of a group that has no members.
 # The first two are states of the classic protocol, and the others of KIP-848's.
 REBALANCING_STATES = ("PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling")
@@ -181,10 +181,12 @@ class Group:
     """A consumer group or share group. `type` is `classic`, `consumer` (KIP-848) or `share` (KIP-932).
 
     - `coordinator`: the id of the broker that coordinates the group.
-    - `positions`: one for each partition that is assigned or has a committed offset.
+    - `positions`: one for each partition that is assigned, has a committed offset, or belongs to a subscribed topic.
     - `epoch`: rises with each change of members or subscriptions. It is None for a classic group, because no API reports its
       generation.
     - `missing_topics`: the topics of its subscriptions and positions that do not exist, or that this client may not describe.
+    - `subscribed_topics`: the sorted union of the members' subscriptions. It is None if there are no members, or if the
+      subscription of one is unknown, as it is while a classic group rebalances.
     """
 
     group_id: str
@@ -195,6 +197,7 @@ class Group:
     type: str = CLASSIC
     epoch: int | None = None
     missing_topics: tuple[str, ...] = ()
+    subscribed_topics: tuple[str, ...] | None = None
 
     @property
     def member_count(self) -> int | None:
@@ -241,6 +244,8 @@ class Cluster:
     - `transactions`: the open transactions, by transactional id.
     - `transactions_complete`: False for the same reasons, and when a coordinator cannot list its transactions or has too many.
     - `denied`: what the brokers refused. They leave the topics and groups that a client may not describe out of their lists.
+    - `failures`: an English sentence for each query that failed, with the broker and the reason. Denials are not repeated here.
+    - `has_quorum`: False if the brokers have no API for the quorum, as with ZooKeeper. Then a `quorum` of None is no fault.
     """
 
     cluster_id: str = ""
@@ -253,6 +258,8 @@ class Cluster:
     transactions_complete: bool = False
     share_groups: Mapping[str, Group] = field(default_factory=dict)
     denied: tuple[Denial, ...] = ()
+    failures: tuple[str, ...] = ()
+    has_quorum: bool = True
 
     @property
     def alive(self) -> tuple[int, ...]:
