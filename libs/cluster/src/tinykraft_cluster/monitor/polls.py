@@ -1,0 +1,43 @@
+"""The values that every output of the monitor is made from: the groups of one poll, each with its progress."""
+
+from dataclasses import dataclass
+
+from tinykraft_cluster.progress import Progress
+from tinykraft_cluster.values import Denial, Group
+
+
+@dataclass(frozen=True)
+class WatchedGroup:
+    """A group with its progress. `lags` has its total lag at each recent poll, with None where that was unknown."""
+
+    group: Group
+    progress: Progress
+    lags: tuple[int | None, ...] = ()
+
+    @property
+    def lag_seconds(self) -> float | None:
+        """The age of the oldest record that waits for the group. It is 0 without a lag, and None if no age is known."""
+        if self.progress.lag == 0:
+            return 0.0
+        positions = [verdict.position for verdict in self.progress.partitions]
+        return max((row.seconds_behind for row in positions if row.lag and row.seconds_behind is not None), default=None)
+
+
+@dataclass(frozen=True)
+class Poll:
+    """The result of one poll.
+
+    - `groups`: the groups that the filter accepts, sorted by id.
+    - `is_complete`: False if groups may be missing, because a coordinator did not respond.
+    - `error`: why no broker responded, or an empty string.
+    - `denied`, `failures`, `cluster_id`: those of the snapshot.
+    - `filtered_out`: the ids of the groups that the filter does not accept.
+    """
+
+    groups: list[WatchedGroup]
+    is_complete: bool
+    error: str = ""
+    denied: tuple[Denial, ...] = ()
+    failures: tuple[str, ...] = ()
+    cluster_id: str = ""
+    filtered_out: tuple[str, ...] = ()
