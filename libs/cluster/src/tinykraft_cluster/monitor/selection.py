@@ -11,6 +11,7 @@ from typing import Self
 # In a regular expression, `orders-*` only repeats the hyphen. It would be accepted, and then match none of the groups it was
 # meant for.
 _SHELL_WILDCARD = re.compile(r"(?<!\\)[\w-]\*|^\*")
+_GLOBAL_FLAGS = re.compile(r"\(\?([aimsux]+)\)")
 
 
 class BadPattern(ValueError):
@@ -49,3 +50,9 @@ class GroupFilter:
 def unmatched(patterns: Iterable[re.Pattern[str]], group_ids: Collection[str]) -> list[str]:
     """Return the texts of the patterns that match none of these groups."""
     return [pattern.pattern for pattern in patterns if not any(map(pattern.fullmatch, group_ids))]
+
+
+def joined(texts: Iterable[str]) -> str:
+    """Return one pattern that matches whatever any of these does, for an environment variable."""
+    # Global flags such as (?i) are allowed only at the start of an expression, so they become flags of their own alternative.
+    return "|".join(f"(?{flags[1]}:{text[flags.end() :]})" if (flags := _GLOBAL_FLAGS.match(text)) else text for text in texts)
