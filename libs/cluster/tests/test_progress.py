@@ -111,7 +111,10 @@ def test_rare_commits_give_a_steady_rate_also_without_members(state, commits, se
 )
 def test_cause_is_named_with_its_partition(logs_at, offsets, status, cause):
     progress = progress_after(30, logs_at, ages=[3600.0, 3600.0], **offsets)
-    assert (progress.status, progress.cause, progress.cause_at.partition, progress.is_in_trouble) == (status, cause, 0, True)
+    assert (progress.status, progress.cause, progress.cause_at.partition) == (status, cause, 0)
+    # A healthy group may have an idle partition without a commit, or wait for a transaction.
+    may_be_healthy = status == Status.UNKNOWN and cause in (Cause.NO_COMMIT, Cause.OPEN_TRANSACTION)
+    assert (progress.is_in_trouble, progress.is_undecided) == (not may_be_healthy, may_be_healthy)
 
 
 def test_deleted_records_do_not_hide_the_backlog_of_another_partition():

@@ -18,7 +18,7 @@ from tinykraft_cluster.evidence import COMMIT_SECONDS, NO_OWNER, WINDOW_MS, Chec
 from tinykraft_cluster.rhythm import COLD_TIMEOUT_MS, rhythm_of, timeout_after, usual_waits_ms
 from tinykraft_cluster.samples import SPAN_MIN_MS, Sample, Window, evidence_of, latest_window, partition_name, reading_of
 from tinykraft_cluster.values import REBALANCING_STATES, SHARE, Group, Position, total_lag
-from tinykraft_cluster.verdicts import Cause, Status, Verdict, severity_of
+from tinykraft_cluster.verdicts import Cause, Status, Verdict, is_trouble, severity_of
 
 __all__ = ["COMMIT_SECONDS", "FEW_RECORDS", "REBALANCING_STATES", "RECENT_MS", "Cause", "Progress", "Status", "Verdict", "assess"]
 
@@ -55,6 +55,9 @@ class Progress:
     - `commit_seconds`: about how long records wait for the group's next commit, or None until one was seen.
     - `deleted_unread`: the part of the lag that is before the start of the logs.
     - `missing_topics`: the group's topics that do not exist, or that this client may not describe.
+    - `restarts`, `delay_seconds`: those of the worst verdict. `rewinds`, `replayed` and `lost` are the sums of all.
+    - `rebalancing_seconds`: for how long the present rebalance was seen to last, or None if there is none.
+    - `is_abandoned`: the group has no members, and no consumer was seen in the last ten minutes.
     """
 
     status: Status
@@ -71,6 +74,13 @@ class Progress:
     stuck_in_seconds: float | None = None
     deleted_unread: int = 0
     missing_topics: tuple[str, ...] = ()
+    restarts: int = 0
+    rebalancing_seconds: float | None = None
+    delay_seconds: float | None = None
+    rewinds: int = 0
+    replayed: int = 0
+    lost: int = 0
+    is_abandoned: bool = False
 
     @property
     def severity(self) -> int:
@@ -80,7 +90,26 @@ class Progress:
 
     @property
     def is_in_trouble(self) -> bool:
-        return self.severity >= severity_of(Status.NO_MEMBERS)
+        """Whether somebody should look. That includes an abandoned group with a lag, whose consumer may have died unseen."""
+        return is_trouble(self.status, self.cause, self.lag)
+
+    @property
+    def is_undecided(self) -> bool:
+        """Whether the evidence shows neither trouble nor that the group is well."""
+        return self.status in (Status.UNKNOWN, Status.REBALANCING) and not self.is_in_trouble
+
+    @property
+    def rank(self) -> int:
+        """The key by which to sort groups, which is higher for worse trouble.
+
+        Live groups in trouble rank above those without members, and these above abandoned ones. All groups without trouble
+        have 0, because their statuses alternate often and would keep reordering a list.
+        """
+        if not self.is_in_trouble:
+            return 0
+        if self.status != Status.NO_MEMBERS:
+            return self.severity
+        return 1 if self.is_abandoned else 2
 
 
 class _Rates(NamedTuple):

@@ -34,13 +34,22 @@ class Cause(StrEnum):
     MEASURING = "measuring"  # More samples or commits are needed to see a trend.
     NO_PARTITIONS = "no_partitions"  # The group has neither an assignment nor an offset.
     NO_RESPONSE = "no_response"  # A partition's leader or the group's coordinator does not respond.
+    CRASH_LOOP = "crash_loop"  # Members leave and join again and again, and none gets past a record.
+    REBALANCE_STALLED = "rebalance_stalled"  # Records wait for a rebalance that does not end.
+    REPLAY = "replay"  # The offset has moved back, so records are read again. If that keeps happening, the group is stuck.
+    OVERLOADED_PARTITION = "overloaded_partition"  # One partition falls behind, and has most of its topic's lag.
+    STEADY_DELAY = "steady_delay"  # Each record is read after about the same delay, as in a retry topic.
+    UNSUBSCRIBED = "unsubscribed"  # The group has left the topic, and only its offsets remain.
 
 
 # These causes need somebody's attention, even if the status alone does not.
-_FAULTS = (Cause.NO_COMMIT, Cause.OPEN_TRANSACTION, Cause.RECORDS_DELETED, Cause.TOPIC_MISSING, Cause.OFFSET_PAST_END)
+_FAULTS = (Cause.RECORDS_DELETED, Cause.TOPIC_MISSING, Cause.OFFSET_PAST_END)
+# Healthy groups show these too. They are trouble only once they have lasted so long that the group is stuck.
+_SUSPICIONS = (Cause.NO_COMMIT, Cause.OPEN_TRANSACTION, Cause.UNASSIGNED)
 _BEST_TO_WORST: tuple[Status | Cause, ...] = (
     Status.CAUGHT_UP,
     Status.UNKNOWN,
+    *_SUSPICIONS,
     Status.CATCHING_UP,
     Status.REBALANCING,
     Cause.NO_RESPONSE,
@@ -57,6 +66,14 @@ def severity_of(status: Status, cause: Cause | None = None) -> int:
     return max(_RANKS[status], _RANKS.get(cause, 0))
 
 
+def is_trouble(status: Status, cause: Cause | None, lag: int | None) -> bool:
+    """Return whether somebody should look. It is harmless that nobody reads a topic in which nothing waits for the group."""
+    if cause == Cause.UNSUBSCRIBED:
+        return False
+    is_unused = status == Status.NO_MEMBERS and not lag
+    return severity_of(Status.CAUGHT_UP if is_unused else status, cause) >= _RANKS[Cause.NO_RESPONSE]
+
+
 @dataclass(frozen=True)
 class Verdict:
     """The status of a group in one partition.
@@ -64,6 +81,10 @@ class Verdict:
     - `waited_seconds`: for how long records were seen to wait at the committed offset.
     - `stuck_in_seconds`: the time after which the partition is called stuck, unless the group commits.
     - `deleted_unread`: the number of offsets that were deleted before the group committed them.
+    - `restarts`: how often members have left and joined while the group has not got past the committed offset.
+    - `delay_seconds`: for a steady delay, the time from a record's arrival to its commit.
+    - `rewinds`, `replayed`: how often the offset has lately moved back, and by how many records in all.
+    - `lost`: about how many records the group has lately skipped, because they were deleted before it read them.
     """
 
     position: Position
@@ -72,7 +93,23 @@ class Verdict:
     waited_seconds: float | None = None
     stuck_in_seconds: float | None = None
     deleted_unread: int = 0
+    produced_per_second: float | None = None
+    consumed_per_second: float | None = None
+    restarts: int = 0
+    delay_seconds: float | None = None
+    rewinds: int = 0
+    replayed: int = 0
+    lost: int = 0
 
     @property
     def severity(self) -> int:
         return severity_of(self.status, self.cause)
+
+    @property
+    def is_in_trouble(self) -> bool:
+        return is_trouble(self.status, self.cause, self.position.lag)
+
+    @property
+    def rank(self) -> int:
+        """The key by which to sort partitions. It is higher for worse trouble, and 0 without any."""
+        return self.severity if self.is_in_trouble else 0
