@@ -5,7 +5,8 @@ Programs read these fields, so a release may add one, but never removes or renam
 
 from tinykraft_cluster.monitor.polls import Poll, WatchedGroup
 from tinykraft_cluster.progress import Progress
-from tinykraft_cluster.values import Position
+from tinykraft_cluster.values import Group, Position
+from tinykraft_cluster.wording import plain_text
 
 
 def poll_json(poll: Poll) -> dict[str, object]:
@@ -28,14 +29,17 @@ def group_json(watched: WatchedGroup) -> dict[str, object]:
         "lag": watched.progress.lag,
         "lag_seconds": watched.lag_seconds,
         "partitions": [_position_json(position) for position in group.positions],
-        "progress": _progress_json(watched.progress),
+        "progress": _progress_json(group, watched.progress),
     }
 
 
-def _progress_json(progress: Progress) -> dict[str, object]:
+def _progress_json(group: Group, progress: Progress) -> dict[str, object]:
     return {
         "status": progress.status,
+        "summary": plain_text(group, progress),
         "is_in_trouble": progress.is_in_trouble,
+        "is_undecided": progress.is_undecided,
+        "is_abandoned": progress.is_abandoned,
         "produced_per_second": progress.produced_per_second,
         "consumed_per_second": progress.consumed_per_second,
         "seconds_left": progress.seconds_left,
@@ -46,6 +50,12 @@ def _progress_json(progress: Progress) -> dict[str, object]:
         "waited_seconds": progress.waited_seconds,
         "stuck_in_seconds": progress.stuck_in_seconds,
         "deleted_unread": progress.deleted_unread,
+        "restarts": progress.restarts,
+        "rebalancing_seconds": progress.rebalancing_seconds,
+        "delay_seconds": progress.delay_seconds,
+        "rewinds": progress.rewinds,
+        "replayed": progress.replayed,
+        "lost": progress.lost,
         "missing_topics": progress.missing_topics,
         "partitions": [
             {"topic": row.position.topic, "partition": row.position.partition, "status": row.status, "cause": row.cause}

@@ -9,7 +9,7 @@ import zlib
 
 from prometheus_client.metrics_core import GaugeMetricFamily, Metric
 
-from tinykraft_cluster.monitor.polls import Poll, WatchedGroup
+from tinykraft_cluster.monitor.polls import Poll, WatchedGroup, worst_first
 
 GROUPS_MAX = 1000
 # Kafka allows a group's id 32,767 bytes. A label of that size in each series would make a page of over 100 MB.
@@ -22,7 +22,7 @@ def group_metrics(poll: Poll, groups_max: int = GROUPS_MAX) -> list[Metric]:
 
     A poll with an `error` gives no series of any group, so that an old status never passes for the present one.
     """
-    groups = [] if poll.error else sorted(poll.groups, key=_worst_first)
+    groups = [] if poll.error else worst_first(poll.groups)
     kept, omitted = groups[:groups_max], groups[groups_max:]
     is_complete = poll.is_complete and not poll.error
     return [
@@ -31,10 +31,6 @@ def group_metrics(poll: Poll, groups_max: int = GROUPS_MAX) -> list[Metric]:
         GaugeMetricFamily("tinykraft_groups_omitted", "Groups that have no series, because there are too many.", len(omitted)),
         *_metrics_of_groups(kept, poll.cluster_id),
     ]
-
-
-def _worst_first(watched: WatchedGroup) -> tuple[bool, int, str]:
-    return not watched.progress.is_in_trouble, -watched.progress.severity, watched.group.group_id
 
 
 def _metrics_of_groups(groups: list[WatchedGroup], cluster_id: str) -> list[Metric]:

@@ -47,6 +47,9 @@ class GroupFilter:
         return is_included and not any(pattern.fullmatch(group_id) for pattern in self.ignore)
 
 
+ALL_GROUPS = GroupFilter()
+
+
 def unmatched(patterns: Iterable[re.Pattern[str]], group_ids: Collection[str]) -> list[str]:
     """Return the texts of the patterns that match none of these groups."""
     return [pattern.pattern for pattern in patterns if not any(map(pattern.fullmatch, group_ids))]
