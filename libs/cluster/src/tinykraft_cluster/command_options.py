@@ -22,14 +22,22 @@ class CannotConnect(Exception):
 
 @dataclass(frozen=True)
 class Target:
-    """A cluster that has responded, and the settings for TLS and SASL that it has accepted."""
+    """The addresses of a cluster, and its settings for TLS and SASL."""
 
     bootstrap_servers: str
     security: ClientSecurity
 
 
+class Unreachable(CannotConnect):
+    """The options are well-formed, but no broker responds or accepts the login. `target` may be tried again later."""
+
+    def __init__(self, message: str, target: Target) -> None:
+        super().__init__(message)
+        self.target = target
+
+
 def checked_target(bootstrap_server: str, command_config: str | None) -> Target:
-    """Read the properties file, and try the connection. Raises CannotConnect.
+    """Read the properties file, and try the connection. Raises CannotConnect, which may be an Unreachable.
 
     Settings that are not about security are ignored, so the file of any producer or consumer will do.
     """
@@ -41,15 +49,17 @@ def checked_target(bootstrap_server: str, command_config: str | None) -> Target:
         target = Target(servers, ClientSecurity.of(properties))
         asyncio.run(_try_connection(target))
     except SecurityError as error:
-        problem = f"--command-config: {error}"
+        raise CannotConnect(_with_quotes(f"--command-config: {error}", properties)) from None
     except ValueError as error:
-        problem = f"--bootstrap-server: {error}"
+        raise CannotConnect(_with_quotes(f"--bootstrap-server: {error}", properties)) from None
     except NoResponse as error:
-        problem = f"{error}; {_advice(error, command_config)}"
-    else:
-        return target
+        raise Unreachable(_with_quotes(f"{error}; {_advice(error, command_config)}", properties), target) from None
+    return target
+
+
+def _with_quotes(problem: str, properties: dict[str, str]) -> str:
     quotes = advice_on_quotes(properties)
-    raise CannotConnect(f"{problem}; {quotes}" if quotes else problem)
+    return f"{problem}; {quotes}" if quotes else problem
 
 
 def _advice(error: NoResponse, command_config: str | None) -> str:
@@ -68,7 +78,8 @@ async def _try_connection(target: Target) -> None:
     attempts = [ask_once(address, queries.overview, TIMEOUT_SECONDS, target.security) for address in addresses]
     results = await asyncio.gather(*attempts, return_exceptions=True)
     if results and all(isinstance(result, NoResponse) for result in results):
-        raise CannotConnect(
+        raise Unreachable(
             f"{target.bootstrap_servers} answers, but no broker does at the address that it advertises ({results[0]}); "
-            "use a listener whose advertised.listeners this machine can reach"
+            "use a listener whose advertised.listeners this machine can reach",
+            target,
         )
