@@ -7,6 +7,7 @@ it again. `store.skip(Step(topic, partition, 0, 7))` sets a stored offset to 7; 
 from importlib import import_module
 
 import pytest
+from board_events.fields import OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS
 from django.db import connection
 from search import positions, tables
 from search.engines import run
@@ -81,16 +82,20 @@ def test_a_newer_shape_is_left_alone(index: Index, monkeypatch: pytest.MonkeyPat
     assert index.found("서울") == [article.article_id]
 
 
-@pytest.mark.parametrize(("shape", "migration"), [(1, "0002_reindex"), (2, "0003_poll_text")])
+@pytest.mark.parametrize(("shape", "migration"), [(1, "0002_reindex"), (2, "0003_poll_text"), (3, "0004_is_emptied")])
 def test_a_small_index_of_an_older_shape_is_migrated_without_the_log(index: Index, shape: int, migration: str) -> None:
     migrate_again()
-    if shape == 2:
-        run("ALTER TABLE live_position ADD COLUMN shape integer NOT NULL DEFAULT 2")
+    if shape > OLDEST_SHAPE:
+        run(f"ALTER TABLE live_position ADD COLUMN shape integer NOT NULL DEFAULT {shape}")
     index.indexing.store.skip(Step(*PARTITIONS[0], 0, 7))
     # Post 5, with the title "정기 모임" (regular meeting). Shape 2 also finds it without the space, and "hiking" by "hike".
     run("INSERT INTO live_entry VALUES (5, 0, 1, FALSE, 4096, 1, 1, '2026-01-01T00:00:00.000Z', '정기 모임', 'hiking')")
+    if shape == 3:
+        run("ALTER TABLE live_entry ADD COLUMN poll_text text")
     import_module(f"search.migrations.{migration}").reindex(None, None)
+    # A project that has added a text field has another shape, which the migrations leave to the worker.
+    is_converted = not OPTIONAL_POST_TEXTS and not OPTIONAL_COMMENT_TEXTS
     index.indexing.store.adopt()
-    assert index.indexing.store.positions(PARTITIONS)[PARTITIONS[0]] == (7 if SHAPE == 3 else 0)
+    assert index.indexing.store.positions(PARTITIONS)[PARTITIONS[0]] == (7 if is_converted else 0)
     index.write("another")
-    assert index.found("정기모임 hike") == (["5"] if SHAPE == 3 else [])
+    assert index.found("정기모임 hike") == (["5"] if is_converted else [])
