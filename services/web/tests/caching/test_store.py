@@ -79,6 +79,18 @@ def test_an_entry_lives_for_a_second_unless_its_epoch_is_confirmed(store, clock)
     assert (len(store), store.size) == (0, 0)
 
 
+def test_entries_that_were_stored_together_end_at_different_times(store, clock):
+    epoch = Epoch()
+    for key in range(ROOM):
+        store.put(key, entry(clock(), epoch=epoch))
+    left = set()
+    for _ in range(int(EPOCH_TTL_SECONDS)):
+        clock.now += 1
+        store.drop_expired()
+        left.add(len(store))
+    assert len(left) > 5 and min(left) == 0
+
+
 def test_after_everything_has_changed_nothing_is_stored_until_the_services_have_settled(store, clock):
     store.put("old", entry(clock()))
     store.invalidate([EVERYTHING])

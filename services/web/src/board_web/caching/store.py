@@ -8,6 +8,7 @@ still on its way keeps that response out.
 """
 
 import math
+import random
 import threading
 import time
 from collections import OrderedDict
@@ -37,6 +38,11 @@ class Epoch:
     headers: list[tuple[bytes, bytes]] = field(default_factory=list)  # What the newest response says about the service.
 
 
+def _jittered_ttl() -> float:
+    """Return a random lifetime, so that entries which were stored together do not expire together (cache stampede)."""
+    return random.uniform(EPOCH_TTL_SECONDS / 2, EPOCH_TTL_SECONDS)
+
+
 @dataclass(frozen=True, slots=True)
 class Entry:
     """A cached value. `size` is the number of bytes of its key and value, and `client` is whose request has caused it."""
@@ -47,16 +53,17 @@ class Entry:
     requested_at: float
     client: Hashable
     epoch: Epoch | None = None
+    ttl_with_epoch: float = field(default_factory=_jittered_ttl)
 
     def is_fresh(self, now: float) -> bool:
         age = now - self.requested_at
         if self.epoch is None:
             return age < TTL_SECONDS
-        return age < EPOCH_TTL_SECONDS and now - self.epoch.confirmed_at < TTL_SECONDS
+        return age < self.ttl_with_epoch and now - self.epoch.confirmed_at < TTL_SECONDS
 
     def has_expired(self, now: float) -> bool:
         """Return whether the entry can never be fresh again. One with an epoch may only be waiting for a confirmation."""
-        return now - self.requested_at >= (TTL_SECONDS if self.epoch is None else EPOCH_TTL_SECONDS)
+        return now - self.requested_at >= (TTL_SECONDS if self.epoch is None else self.ttl_with_epoch)
 
 
 @dataclass(slots=True)
