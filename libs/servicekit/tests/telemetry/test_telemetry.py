@@ -19,6 +19,7 @@ from django.http import HttpResponse
 from django.test import RequestFactory
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from prometheus_client.metrics_core import GaugeMetricFamily
 from service_suite import Database
 from servicekit.db.pooled import use_pools
 from servicekit.envelope import Envelope, decode
@@ -84,6 +85,11 @@ def test_failing_metric_source_does_not_affect_the_others() -> None:
 
     value = Registry({}, {"outbox": failing, "readiness": process.readiness(dict)}).get_sample_value
     assert (value("board_source_up", {"source": "outbox"}), value("board_outbox_unsent"), value("board_ready")) == (0, None, 1)
+
+
+def test_source_may_return_whole_metrics_which_get_the_labels_of_the_process() -> None:
+    registry = Registry({"service": "web"}, {"library": lambda: [GaugeMetricFamily("library_up", "Whether it is up.", 1)]})
+    assert registry.get_sample_value("library_up", {"service": "web"}) == 1
 
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)

@@ -1,7 +1,10 @@
 """The functions for recording metrics. They do nothing while metrics are off, and do not import Prometheus's library."""
 
 from collections.abc import Callable, Iterable
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeAlias
+
+if TYPE_CHECKING:
+    from prometheus_client import Metric
 
 
 class Sample(NamedTuple):
@@ -12,8 +15,8 @@ class Sample(NamedTuple):
     value: float
 
 
-# A function that is called at each scrape.
-Source = Callable[[], Iterable[Sample]]
+# A function that is called at each scrape. It may also return whole metrics, which a library has defined.
+Source: TypeAlias = Callable[[], Iterable["Sample | Metric"]]
 
 
 class Recorder(Protocol):

@@ -1,4 +1,4 @@
-"""Defines all metrics, and serves them on a port of their own. No other module loads Prometheus's library."""
+"""Defines all metrics, and serves them on a port of their own. No other module of servicekit loads Prometheus's library."""
 
 import logging
 import os
@@ -74,8 +74,11 @@ class Registry(CollectorRegistry):
             name: Metric(name.removesuffix("_total"), text, "counter" if name.endswith("_total") else "gauge")
             for name, text in SAMPLED.items()
         }
-        for sample in self._read_sources():
-            sampled[sample.name].add_sample(*sample)
+        for item in self._read_sources():
+            if isinstance(item, Metric):
+                sampled[item.name] = item
+            else:
+                sampled[item.name].add_sample(*item)
         of_children = [metric for child in children.known for metric in child.collect()]
         for metric in (*super().collect(), *sampled.values()):
             # The time of creation would be another series for each counter, and nothing uses it.
@@ -84,8 +87,8 @@ class Registry(CollectorRegistry):
             children.add_to(metric, of_children)
             yield metric
 
-    def _read_sources(self) -> list[Sample]:
-        samples: list[Sample] = []
+    def _read_sources(self) -> list[Sample | Metric]:
+        samples: list[Sample | Metric] = []
         for name, source in self._sources.items():
             try:
                 samples += [*source(), Sample("board_source_up", {"source": name}, 1)]
