@@ -49,6 +49,8 @@ services:
       # With our own brokers, idle consumers use long polls. board/broker means ours, whatever BOARD_NUMBER is.
       BOARD_COMPOSE_BROKER_IMAGE: ${BROKER_IMAGE:-board/broker}
       BOARD_CONSOLE: ${BOARD_CONSOLE:-}
+      BOARD_INCLUDE_GROUPS: ${BOARD_INCLUDE_GROUPS:-}
+      BOARD_IGNORE_GROUPS: ${BOARD_IGNORE_GROUPS:-}
       # Where web finds the notes of backups and purges.
       BOARD_DATA: /data
       # What links begin with when there is no public address.

@@ -5,6 +5,7 @@ import re
 import pytest
 import requests
 from confluent_kafka import Consumer, Producer, TopicPartition
+from prometheus_client.parser import text_string_to_metric_families
 from standalone_console import standalone_console
 from tinykraft.testing import BrokerThread, Security
 from tinykraft_cluster.command_options import CannotConnect, checked_target
@@ -63,6 +64,17 @@ def test_page_shows_its_content_or_names_the_missing_permission(get, path, text)
     assert text in get(f"/console{path}").text
 
 
+def test_statuses_are_served_as_json_and_as_metrics(broker, get):
+    [group] = get("/v1/console/groups").json()["items"]
+    assert (group["group_id"], group["lag"], group["progress"]["status"]) == ("billing", 1, "no_members")
+    samples = {
+        sample.name: sample for metric in text_string_to_metric_families(get("/metrics").text) for sample in metric.samples
+    }
+    assert samples["tinykraft_group_status_info"].labels["status"] == "no_members"
+    assert samples["tinykraft_group_lag_records"].value == 1
+    assert get("/v1/console/groups?seconds=0").status_code == 400
+
+
 def test_front_page_shows_no_response_cache(get):
     html = get("/console").text
     assert "Recent changes" in html and "Response cache" not in html
@@ -73,7 +85,7 @@ def test_open_page_is_updated_in_the_language_of_the_browser(get):
         assert "컨슈머" in next(response.iter_lines()).decode()
 
 
-@pytest.mark.parametrize("path", ["/console", "/live/page?of=/console"])
+@pytest.mark.parametrize("path", ["/console", "/live/page?of=/console", "/metrics", "/v1/console/groups"])
 @pytest.mark.parametrize("headers", [{"Host": "other.example"}, {"Via": "proxy"}, {"Sec-Fetch-Site": "cross-site"}])
 def test_other_names_proxies_and_sites_are_refused(get, path, headers):
     assert get(path, headers=headers).status_code == 403

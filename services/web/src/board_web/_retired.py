@@ -7,6 +7,10 @@ from typing import Any
 from cachetools import LRUCache
 from django.http import HttpRequest, HttpResponse
 from django.utils.translation import get_language
+from tinykraft_cluster.progress import Progress
+from tinykraft_cluster.samples import partition_name
+from tinykraft_cluster.values import Position
+from tinykraft_cluster.verdicts import Verdict
 
 from board_web.importing.charsets import Decoder
 
@@ -24,6 +28,18 @@ def decode(data: bytes, charset: str | None) -> str:
 
 def decode_header(value: str, charset: str | None) -> str:
     return Decoder().header(value, charset)
+
+
+def trouble_of(progress: Progress) -> int:
+    return progress.rank
+
+
+def trouble_at(verdict: Verdict) -> int:
+    return verdict.rank
+
+
+def partition_label(position: Position) -> str:
+    return partition_name(position.topic, position.partition)
 
 
 def cache_key(request: HttpRequest) -> tuple[Any, ...]:

@@ -4,6 +4,7 @@
 """
 
 import os
+import re
 import sys
 from dataclasses import dataclass
 from ipaddress import IPv4Address, ip_address, ip_network
@@ -13,6 +14,7 @@ from django.conf import settings
 from django.http import HttpRequest
 from django.utils.encoding import iri_to_uri
 from servicekit.runtime import environment
+from tinykraft_cluster.monitor.selection import BadPattern, GroupFilter, compile_pattern
 
 SECRET_KEY_VARIABLE = "DJANGO_SECRET_KEY_FILE"  # noqa: S105 - the name of a variable
 PROXY_VARIABLE = "BOARD_PROXY"
@@ -119,3 +121,16 @@ def control() -> Control | None:
     if not os.environ.get(CONTROL_VARIABLE):
         return None
     return Control(environment.url(CONTROL_VARIABLE, ("http",)), Path(environment.text(CONTROL_TOKEN_VARIABLE)))
+
+
+def group_filter() -> GroupFilter:
+    """Return the choice of consumer groups that BOARD_INCLUDE_GROUPS and BOARD_IGNORE_GROUPS make."""
+    return GroupFilter(_group_patterns("BOARD_INCLUDE_GROUPS"), _group_patterns("BOARD_IGNORE_GROUPS"))
+
+
+def _group_patterns(variable: str) -> tuple[re.Pattern[str], ...]:
+    text = os.environ.get(variable, "")
+    try:
+        return (compile_pattern(text),) if text else ()
+    except BadPattern as error:
+        environment.refuse(variable, text, str(error))

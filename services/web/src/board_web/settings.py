@@ -17,6 +17,7 @@ from tinykraft_wire.client.security import ClientSecurity
 
 from board_web.deployment import (
     control,
+    group_filter,
     is_published_on_loopback,
     proxies,
     proxies_on_this_machine,
@@ -104,8 +105,10 @@ TEMPLATES = [
     }
 ]
 # Whether this process is `./board console`, which shows any cluster and has no board behind it.
+# It selects the console's backend (`console.backend`), which is what the pages ask.
 CONSOLE_IS_STANDALONE = os.environ.get("DJANGO_SETTINGS_MODULE") == "board_web.standalone.settings"
 CONSOLE_SECURITY: ClientSecurity | None = None  # That command sets it from --command-config.
+CONSOLE_GROUPS = group_filter()  # The consumer groups that the pages, the JSON and the metrics show.
 DATABASES = {} if CONSOLE_IS_STANDALONE else {"default": environment.database()}
 # Publishing an event must not auto-create its topic, which would have too few partitions and would delete old events.
 OUTBOX_CREATES_TOPICS = False

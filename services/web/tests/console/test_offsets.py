@@ -8,7 +8,7 @@ from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
-from board_web.console import diagram, snapshot_store, snapshots, topic_pages
+from board_web.console import board_backend, diagram, snapshot_store, snapshots, topic_pages
 from board_web.console.offsets import recorder, store
 from board_web.console.offsets.recorder import Recorder
 from board_web.console.offsets.series import History
@@ -40,7 +40,7 @@ def cluster(*logs, leader=1, members="m", state="Stable"):
 def valkey(server, monkeypatch):
     monkeypatch.setattr(snapshot_store, "TIMEOUT_SECONDS", 60)
     with snapshot_store.connect(server.url) as client:
-        monkeypatch.setattr(snapshots, "_valkey", lambda url: client)
+        monkeypatch.setattr(board_backend, "_valkey", lambda url: client)
         client.flushall()
         yield client
 
@@ -184,7 +184,7 @@ def test_every_cause_is_explained_in_both_languages(cause):
     for language in ("en", "ko"):
         with translation.override(language):
             html = render_to_string("console/_progress.html", {"group": group, "progress": progress})
-            sentences[language] = {cause_label(cause), *html.partition("</b>")[2].split(".")[:-1]}
+            sentences[language] = {cause_label(cause), *re.split(r"\.(?!\w)", html.partition("</b>")[2])[:-1]}
     assert not sentences["en"] & sentences["ko"]
 
 

@@ -144,8 +144,8 @@ def test_group_page_shows_its_lag(log: Any, guest: Visitor) -> None:
     log.commit("behind", "user-topic", end - 1)
     page = guest.get("/console/groups/behind")
     # The columns are partition, committed offset, end and lag.
-    # Korean: "no consumer has joined"
-    assert f"user-topic-0 {end - 1} {end} 1" in page.text and "참여한 컨슈머가 없습니다" in page.text
+    # Korean: "the group has no consumer"
+    assert f"user-topic-0 {end - 1} {end} 1" in page.text and "그룹에 컨슈머가 없습니다" in page.text
     assert "behind" in guest.get("/console/groups").text
 
 
@@ -154,8 +154,8 @@ def test_group_with_undescribed_members_shows_dashes(log: Any, override_cluster:
     unknown = Position("newer", "user-topic", 0, 5, None)
     override_cluster(groups={"newer": Group("newer", "Stable", 1, (), (unknown,))})
     page = guest.get("/console/groups/newer")
-    # Korean: "consumers –", "no consumer has joined"
-    assert "컨슈머 –" in page.text and "참여한 컨슈머가 없습니다" not in page.text
+    # Korean: "consumers –", "the group has no consumer"
+    assert "컨슈머 –" in page.text and "그룹에 컨슈머가 없습니다" not in page.text
     # The columns are group, type, epoch, state, consumers, lag in records, lag in time and dead letters.
     assert "newer classic – Stable – – – 0" in guest.get("/console/groups").text
 

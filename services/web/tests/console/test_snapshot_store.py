@@ -1,7 +1,7 @@
 """Tests of the cluster snapshots in a real Valkey, and of the sampler, which stores them only while a page asks for them.
 
 The sampler is the worker's thread that polls the Kafka cluster for the console's pages. In Valkey, the stream `kept` has the
-snapshots, the key `wanted` says that a page is asking, and `working` that the sampler is active. Stored data and messages call a
+snapshots, the key `wanted` says that a page is asking, and `working` that the sampler is active. Stored data calls a
 snapshot a "look".
 
 `server` is a real Valkey server. `next_snapshot(previous, time in ms, cluster)` builds a snapshot.
@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from typing import Any, Self
 
 import pytest
-from board_web.console import sampler, snapshot_store, snapshots
+from board_web.console import board_backend, sampler, snapshot_store, snapshots
 from board_web.console.history import next_snapshot
 from board_web.console.offsets import store
 from board_web.console.sampler import Sampler
@@ -46,7 +46,7 @@ def client(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(snapshot_store, "TIMEOUT_SECONDS", 2 * TIMEOUT_SECONDS)
     monkeypatch.setattr(snapshot_store, "WAIT_MS", int(1000 * TIMEOUT_SECONDS))
     with snapshot_store.connect(server.url) as valkey:
-        monkeypatch.setattr(snapshots, "_valkey", lambda url: valkey)
+        monkeypatch.setattr(board_backend, "_valkey", lambda url: valkey)
         valkey.flushall()
         yield valkey
 
@@ -80,17 +80,17 @@ class FakeWatch:
 
 
 @pytest.fixture
-def sampling(client: Redis, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def sampling(client: Redis, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Sampler]:
     """Run the sampler of a club's board in a thread, against the fake watcher."""
     settings.MODE = "club"
     monkeypatch.setattr(sampler, "Watch", FakeWatch)
     monkeypatch.setattr(sampler, "IDLE_SECONDS", 0.05)
     monkeypatch.setattr(FakeWatch, "looks", 0)
     monkeypatch.setattr(FakeWatch, "answers", True)
-    stop = threading.Event()
-    thread = threading.Thread(target=Sampler().run, args=(stop,))
+    stop, running = threading.Event(), Sampler()
+    thread = threading.Thread(target=running.run, args=(stop,))
     thread.start()
-    yield
+    yield running
     stop.set()
     thread.join(30)
     assert not thread.is_alive()
@@ -121,6 +121,28 @@ def test_learners_board_records_offsets_while_nobody_looks(client: Redis, settin
     assert snapshot_store.last(client) is None
 
 
+def cluster_up(running: Sampler) -> list[float]:
+    """Scrape the sampler, and return the values of the metric that says whether a broker responds."""
+    return [metric.samples[0].value for metric in running.metrics() if metric.name == "tinykraft_cluster_up"]
+
+
+@pytest.mark.ci
+def test_scrapes_keep_a_clubs_statuses_current_without_the_pace_of_an_open_page(
+    client: Redis, sampling: Sampler, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sampler, "LAG_SECONDS", 1)
+    wait_until(lambda: cluster_up(sampling) == [1], "the metrics of a snapshot")
+    FakeWatch.answers = False
+    wait_until(lambda: cluster_up(sampling) == [0], "the metrics of an outage")
+    assert snapshot_store.last(client) is None
+    assert 0 < client.ttl(f"{snapshot_store.PREFIX}monitored") <= snapshot_store.MONITORED_SECONDS
+
+
+def test_standby_replica_reports_no_metrics_but_keeps_the_leader_recording(client: Redis) -> None:
+    assert Sampler().metrics() == []
+    assert snapshot_store.is_monitored(client)
+
+
 @pytest.mark.ci
 @pytest.mark.usefixtures("sampling")
 def test_last_snapshot_is_served_when_no_broker_answers() -> None:
@@ -129,6 +151,7 @@ def test_last_snapshot_is_served_when_no_broker_answers() -> None:
     wait_until(lambda: not ask().cluster.alive, "a snapshot in which no broker answers")
     snapshot = ask()
     assert not snapshot.is_current and snapshot.cluster.brokers[1].host == "localhost"
+    assert snapshot.cluster.failures == ("silence",)
 
 
 def test_earlier_snapshot_is_found_by_its_time(client: Redis) -> None:
@@ -166,6 +189,6 @@ def test_missing_or_unreadable_snapshot_raises_unavailable(client: Redis, monkey
     with pytest.raises(Unavailable, match="does the worker of this service run"):
         ask()
     client.xadd(f"{snapshot_store.PREFIX}kept", {"look": b"what another release wrote"})
-    with pytest.raises(Unavailable, match="this is no look"):
+    with pytest.raises(Unavailable, match="this is not a cluster snapshot"):
         ask()
     assert snapshots.LAGS_MAX * snapshots.LAG_SECONDS == 600  # The lag history covers ten minutes.

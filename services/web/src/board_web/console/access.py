@@ -21,6 +21,7 @@ from django.views.decorators.http import require_http_methods, require_POST, req
 
 from board_web.accounts.models import User
 from board_web.clients import reader
+from board_web.console.backend import backend
 from board_web.deployment import is_loopback
 from board_web.site import mode
 from board_web.ui.signed_in import signed_in, user_of
@@ -61,22 +62,15 @@ def _is_at_this_machine(request: HttpRequest) -> bool:
     A container sees Docker's address as the peer. There it counts that the port is published on the loopback interface only.
     """
     is_local = settings.CONSOLE_IS_LOCAL or is_loopback(request.META.get("REMOTE_ADDR", ""))
-    return is_local and not settings.PROXIES and not _is_from_elsewhere(request)
+    return is_local and not settings.PROXIES and not is_from_elsewhere(request)
 
 
 def is_public(request: HttpRequest) -> bool:
     """Return whether the console is open to this visitor without a staff account."""
-    if settings.CONSOLE_IS_STANDALONE:  # Its middleware admits only visitors on this machine.
-        return True
-    # No public console if any board is private: even without texts, the records reveal what happens to private posts, and when.
-    if not reader.scope().policy.is_public or mode.is_club():
-        return False
-    if mode.opens_console():
-        return True
-    return bool(settings.CONSOLE_IS_PUBLIC) and not (settings.CONSOLE_IS_LOCAL and _is_from_elsewhere(request))
+    return backend().is_public(request)
 
 
-def _is_from_elsewhere(request: HttpRequest) -> bool:
+def is_from_elsewhere(request: HttpRequest) -> bool:
     """Return whether the request came by a route unknown to the settings: a tunnel, a proxy or another published port."""
     return not is_loopback(split_domain_port(request.get_host())[0]) or any(name in request.headers for name in PROXY_HEADERS)
 
@@ -133,7 +127,7 @@ def _for_staff(view: StaffView[P]) -> View[P]:
 def console(request: HttpRequest) -> dict[str, Any]:
     """Context processor that tells templates whether to link to the console. In club mode they do not, even for staff."""
     return {
-        "is_standalone": False,
+        "backend": backend(),
         "may_read_console": lambda: may_read(request),
         "offers_console": lambda: _offers_console(request),
         "shows_kafka": lambda: not mode.is_club() and shows_kafka(request),

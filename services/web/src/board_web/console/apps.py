@@ -3,16 +3,29 @@
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from django.urls import register_converter
 from servicekit.app_config import ServiceConfig
 
+from board_web.console.group_paths import GroupConverter
+
 if TYPE_CHECKING:
+    from prometheus_client import Metric
     from servicekit.runtime.processes import Component
+
+    from board_web.console.sampler import Sampler
+
+_samplers: "list[Sampler]" = []  # A worker has one. Other processes have none, and so report no metrics of groups.
 
 
 def make_sampler() -> "Component":
     from board_web.console import sampler
 
-    return sampler.make_sampler()
+    _samplers.append(sampler.make_sampler())
+    return _samplers[-1]
+
+
+def group_metrics() -> "list[Metric]":
+    return _samplers[-1].metrics() if _samplers else []
 
 
 def forget_decisions(began: datetime) -> None:
@@ -25,4 +38,8 @@ class ConsoleConfig(ServiceConfig):
     name = "board_web.console"
     label = "console"
     worker_components = (make_sampler,)  # Run by the background worker: polls the cluster.
+    metric_sources = (("groups", group_metrics),)  # Called at each Prometheus scrape.
     after_purge = (forget_decisions,)  # Run by `manage.py purge`, which erases deleted data.
+
+    def ready(self) -> None:
+        register_converter(GroupConverter, "group")  # The routes of the console and of the lessons use it.

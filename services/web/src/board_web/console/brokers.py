@@ -11,11 +11,12 @@ from typing import TypeVar
 
 from django.conf import settings
 from servicekit.runtime.kafka_config import client_file
-from tinykraft_cluster import command_options
 from tinykraft_cluster.conversation import NoResponse, Query, ask_once
 from tinykraft_cluster.values import Cluster, Partition
 from tinykraft_wire.client.client_file import ClientFileError
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
+
+from board_web.console.backend import backend
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 2.0
@@ -56,12 +57,9 @@ async def _ask_or_none(cluster: Cluster, node_id: int, request: Query[T]) -> T |
     # A broker that hung in the last snapshot would cost the page another timeout.
     if broker is None or broker.hangs:
         return None
-    timeout_seconds = command_options.TIMEOUT_SECONDS if settings.CONSOLE_IS_STANDALONE else TIMEOUT_SECONDS
-    response: Awaitable[T] = ask_once((broker.host, broker.port), request, timeout_seconds, security())
+    response: Awaitable[T] = ask_once((broker.host, broker.port), request, backend().timeout_seconds, security())
     try:
         return await response
     except NoResponse as error:
-        if error.denied and settings.CONSOLE_IS_STANDALONE:
-            raise ReadDenied from error
-        log.warning("a part of the page is missing: %s", error)
+        backend().handle_failed_request(error)
         return None

@@ -14,10 +14,14 @@ def is_quorum_denied(cluster: Cluster) -> bool:
     return Denial("Describe", "cluster") in cluster.denied
 
 
+def lacks_controller(cluster: Cluster) -> bool:
+    """Return whether the controller should have responded, and has not. A cluster with ZooKeeper has no quorum to ask."""
+    return cluster.quorum is None and cluster.has_quorum and not is_quorum_denied(cluster)
+
+
 def is_isr_known(cluster: Cluster, partition: Partition, *, is_current: bool) -> bool:
     """Return whether the ISR is being kept up to date: the controller and the partition's leader have just responded."""
-    has_controller = cluster.quorum is not None or is_quorum_denied(cluster)
-    return is_current and has_controller and partition.log_end is not None
+    return is_current and not lacks_controller(cluster) and partition.log_end is not None
 
 
 def count_unconfirmed(cluster: Cluster, partitions: Iterable[Partition], *, is_current: bool) -> int:

@@ -8,22 +8,20 @@ staff. So are the events of a service that is down.
 
 import json
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import Future
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from board_events import article as article_types
 from board_events import comment as comment_types
 from board_events.fields import COMMENT_TEXTS, POST_ATTRIBUTES, POST_TEXTS, poll_text
-from django.conf import settings
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
 from servicekit.rest.fields import parse_id
 from tinykraft_cluster.records import Excerpt, Marker, Outcome, Unreadable
 from tinykraft_wire.record.records import Record
 
 from board_web.clients import board
-from board_web.clients.http import Refused, part, part_or_none
 from board_web.clients.schemas import Article, Comment
+from board_web.console.backend import backend
 from board_web.console.formatting import Formatted, Limits, as_json, as_text
 from board_web.markup.direction import with_visible_controls
 
@@ -154,7 +152,7 @@ def stored_entry(record: Record, limits: Limits = IN_LIST) -> Entry:
 def public_texts(events: Sequence[Envelope]) -> list[str | None]:
     """Return the JSON that everybody may read of each event, or None. Raises Unavailable if a service cannot tell."""
     readable = Readable(
-        _by_id(board.article_states, _ids(events, "article_id")), _by_id(board.comment_states, _ids(events, "comment_id"))
+        by_id(board.article_states, _ids(events, "article_id")), by_id(board.comment_states, _ids(events, "comment_id"))
     )
     return [_public_text(event, readable.article_of(event), readable.comment_of(event)) for event in events]
 
@@ -176,26 +174,17 @@ def event_of(topic: str, record: Record) -> Envelope | None:
 
 
 def _readable(events: Sequence[Envelope]) -> Readable:
-    """Fetch the events' posts and comments concurrently. Whatever a service does not return counts as unreadable."""
-    if settings.CONSOLE_IS_STANDALONE:
-        return Readable()
-    articles = part(lambda: _by_id(board.article_states, _ids(events, "article_id")))  # `part` runs it in a thread.
-    comments = part(lambda: _by_id(board.comment_states, _ids(events, "comment_id")))
-    return Readable(_result_or_empty(articles), _result_or_empty(comments))
-
-
-def _result_or_empty(future: Future[dict[str, T]]) -> dict[str, T]:
-    try:
-        return part_or_none(future) or {}
-    except Refused:
-        return {}
+    """Fetch those of the events' posts and comments that everybody can read."""
+    articles, comments = backend().readable_texts(_ids(events, "article_id"), _ids(events, "comment_id"))
+    return Readable(articles, comments)
 
 
 def _ids(events: Sequence[Envelope], name: str) -> list[str]:
     return sorted({str(event.data[name]) for event in events if parse_id(event.data.get(name)) is not None})
 
 
-def _by_id(request: Callable[[list[str]], list[T]], ids: list[str]) -> dict[str, T]:
+def by_id(request: Callable[[list[str]], list[T]], ids: list[str]) -> dict[str, T]:
+    """Ask a service for these posts or comments, unless there are none to ask for."""
     return {item["id"]: item for item in request(ids)} if ids else {}
 
 

@@ -79,8 +79,6 @@ class _PartitionDeadLetters:
 
 def counts(cluster: Cluster) -> dict[str, int]:
     """Count the open dead letters of each group."""
-    if settings.CONSOLE_IS_STANDALONE:  # Only a board knows which of them are open.
-        return {}
     count_by_group = Counter[str]()
     for backlog in _open_partitions(cluster):
         count_by_group[group_of(backlog.partition.topic, cluster.groups)] += len(backlog.offsets) - len(backlog.decided)

@@ -11,7 +11,7 @@ from tinykraft_cluster import changes
 from tinykraft_cluster.changes import BrokerStopped, IsrChanged, LeaderChanged, PartitionCreated, PartitionDeleted
 from tinykraft_cluster.values import Cluster
 
-from board_web.console.certainty import count_unconfirmed, is_quorum_denied
+from board_web.console.certainty import count_unconfirmed, lacks_controller
 from board_web.console.history import caught_up_voters
 from board_web.console.snapshots import Snapshot, TimedChange
 
@@ -162,9 +162,7 @@ def trouble(snapshot: Snapshot) -> str:
 
 
 def _no_controller(cluster: Cluster) -> list[str]:
-    if is_quorum_denied(cluster):
-        return []
-    return [_("No controller is responding, so the ISRs may be out of date.")] if cluster.quorum is None else []
+    return [_("No controller is responding, so the ISRs may be out of date.")] if lacks_controller(cluster) else []
 
 
 def _catching_up(cluster: Cluster) -> str:

@@ -7,17 +7,16 @@ and a lag of thousands still fits. The scale is fixed, so a growing lag always w
 import math
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, TOPICS, USER_TOPIC
-from django.conf import settings
+from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, USER_TOPIC
 from tinykraft_cluster.progress import Progress, assess
 from tinykraft_cluster.samples import Sample, Window, latest_window, partition_name, partition_names
 from tinykraft_cluster.values import Cluster, Group, Partition, Position
 from tinykraft_cluster.verdicts import Cause, Status, Verdict
 
-from board_web.console import queues
-from board_web.console.group_status import in_topic, trouble_at, trouble_of
+from board_web.console.backend import backend
+from board_web.console.group_status import in_topic
 from board_web.console.offsets.recorder import by_importance
 
 PRODUCERS = {ARTICLE_TOPIC: "article", COMMENT_TOPIC: "comment", USER_TOPIC: "web"}  # The service that owns each topic.
@@ -93,13 +92,17 @@ class Reader:
 
 @dataclass(frozen=True)
 class Diagram:
-    """`past_end` has the positions that stay beyond their log's end, also those of groups for which there is no room."""
+    """The last two fields also cover the groups for which there is no room.
+
+    `past_end` has the positions that stay beyond their log's end, and `ranks` has each group's `Progress.rank`.
+    """
 
     topics: tuple[Topic, ...]
     readers: tuple[Reader, ...]
     more_groups: int
     more_topics: int
     past_end: frozenset[Position] = frozenset()
+    ranks: Mapping[str, int] = field(default_factory=dict)
 
 
 def draw(cluster: Cluster, samples: Sequence[Sample], unsent: Mapping[str, int | None]) -> Diagram:
@@ -108,9 +111,9 @@ def draw(cluster: Cluster, samples: Sequence[Sample], unsent: Mapping[str, int |
     Trouble decides what gets room. Everything else keeps its place, so that a brief lag moves nothing on an open page.
     """
     ranking = _worst_first(cluster, samples)
-    readers = sorted(ranking[:GROUPS_MAX], key=lambda reader: (-trouble_of(reader.progress), reader.group))
+    readers = sorted(ranking[:GROUPS_MAX], key=lambda reader: (-reader.progress.rank, reader.group))
     verdicts = [verdict for reader in readers for verdict in reader.progress.partitions]
-    own_topics = () if settings.CONSOLE_IS_STANDALONE else TOPICS
+    own_topics = backend().own_topics
     other_topics = dict.fromkeys(verdict.position.topic for verdict in verdicts if verdict.position.topic not in own_topics)
     existing_topics = {topic for topic, _ in cluster.partitions}
     names = [*own_topics, *(name for name in other_topics if name in existing_topics)]
@@ -123,6 +126,7 @@ def draw(cluster: Cluster, samples: Sequence[Sample], unsent: Mapping[str, int |
         more_groups=len(ranking) - len(readers),
         more_topics=len(names) - len(shown),
         past_end=frozenset(verdict.position for verdict in all_verdicts if verdict.cause == Cause.OFFSET_PAST_END),
+        ranks={reader.group: reader.progress.rank for reader in ranking},
     )
 
 
@@ -133,9 +137,9 @@ def _worst_first(cluster: Cluster, samples: Sequence[Sample]) -> list[Reader]:
     readers = []
     for name, group in groups.items():
         progress = assess(group, samples)
-        if progress.is_in_trouble or not queues.has_tasks(name):
+        if progress.is_in_trouble or not backend().has_tasks(name):
             readers.append(Reader(name, progress, _has_read(group, window)))
-    return sorted(readers, key=lambda reader: (-trouble_of(reader.progress), not _has_backlog(reader.progress)))
+    return sorted(readers, key=lambda reader: (-reader.progress.rank, not _has_backlog(reader.progress)))
 
 
 def _has_backlog(progress: Progress) -> bool:
@@ -153,7 +157,7 @@ def _topic(
         by_index[verdict.position.partition].append(verdict)
     shown = sorted(indexes, key=lambda index: -_trouble_in(by_index[index]))[:PARTITIONS_MAX]
     group_names = sorted({verdict.position.group for verdict in verdicts})
-    producer = PRODUCERS.get(name, "")
+    producer = backend().producer_of(name)
     return Topic(
         name,
         producer,
@@ -173,7 +177,7 @@ def _edge(group: Group, samples: Sequence[Sample]) -> Edge:
 
 
 def _trouble_in(verdicts: list[Verdict]) -> int:
-    return max(map(trouble_at, verdicts), default=0)
+    return max((verdict.rank for verdict in verdicts), default=0)
 
 
 def _log(cluster: Cluster, partition: Partition, verdicts: list[Verdict], window: Window | None) -> Log:

@@ -13,8 +13,9 @@ from tinykraft_cluster.verdicts import Cause, Status
 
 from board_web.console import chart_library, dead_letters, descriptions, snapshots
 from board_web.console.access import readable
+from board_web.console.backend import backend
 from board_web.console.certainty import is_quorum_denied
-from board_web.console.group_status import trouble_at, trouble_of
+from board_web.console.group_status import poll_of
 from board_web.console.offsets.recorder import recorded_groups
 from board_web.console.offsets.serializers import HistoryQuery, SeriesOutput
 from board_web.console.offsets.series import History, recent_samples
@@ -49,15 +50,15 @@ class Summary:
 def show_all(request: HttpRequest) -> HttpResponse:
     """List the groups, worst first, or with `?group=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
-    counts = dead_letters.counts(snapshot.cluster)
-    all_groups = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
-    samples = recent_samples(snapshot)
-    assessed = [(group, assess(group, samples)) for name, group in all_groups if wanted.lower() in name.lower()]
-    assessed.sort(key=lambda pair: -trouble_of(pair[1]))
-    groups = [Summary(group, counts.get(group.group_id, 0), progress.status, progress.cause) for group, progress in assessed]
+    counts = backend().dead_letter_counts(snapshot.cluster)
+    poll = poll_of(snapshot)
+    found = [watched for watched in poll.groups if wanted.lower() in watched.group.group_id.lower()]
+    found.sort(key=lambda watched: (-watched.progress.rank, watched.group.type == SHARE))
+    groups = [Summary(row.group, counts.get(row.group.group_id, 0), row.progress.status, row.progress.cause) for row in found]
     context = {
         "snapshot": snapshot,
         "groups": groups,
+        "filtered_out": len(poll.filtered_out),
         "wanted": wanted,
         "is_missing": bool(wanted) and not groups,
         "knows_letters": snapshot.is_current and dead_letters.are_counted(snapshot.cluster),
@@ -75,7 +76,7 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
     if details is None:
         raise Http404
     progress = assess(details, recent_samples(snapshot))
-    verdicts = sorted(progress.partitions, key=lambda verdict: (-trouble_at(verdict), -(verdict.position.lag or 0)))[:ROWS_MAX]
+    verdicts = sorted(progress.partitions, key=lambda verdict: (-verdict.rank, -(verdict.position.lag or 0)))[:ROWS_MAX]
     verdicts.sort(key=lambda verdict: (verdict.position.topic, verdict.position.partition))
     positions = [verdict.position for verdict in verdicts]
     context: dict[str, object] = {
@@ -90,7 +91,7 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         context |= {"members": members, "more_members": len(details.members) - len(members)}
         return render(request, "console/share_group.html", context)
     context |= {
-        "letters": dead_letters.counts(snapshot.cluster).get(group, 0),
+        "letters": backend().dead_letter_counts(snapshot.cluster).get(group, 0),
         "knows_letters": snapshot.is_current and dead_letters.are_counted(snapshot.cluster),
         "partition_names": tuple(partition_name(position.topic, position.partition) for position in positions),
         "ranges": RANGES_SECONDS,

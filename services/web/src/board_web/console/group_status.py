@@ -1,23 +1,55 @@
-"""What the console's pages share to list groups and partitions by their status."""
+"""What the console's pages, its JSON and its metrics share: which groups they show, and the status of each."""
 
 from dataclasses import replace
 
-from tinykraft_cluster.progress import Progress
+from django.conf import settings
+from tinykraft_cluster.changes import GroupStateChanged, MemberJoined, MemberLeft
+from tinykraft_cluster.monitor.polls import Poll, WatchedGroup
+from tinykraft_cluster.progress import assess
 from tinykraft_cluster.values import Group
-from tinykraft_cluster.verdicts import Verdict
+
+from board_web.console.offsets.series import recent_samples
+from board_web.console.snapshots import Snapshot
 
 
-def trouble_of(progress: Progress) -> int:
-    """Return a number for sorting, which is higher for worse trouble.
+def selected(snapshot: Snapshot) -> Snapshot:
+    """Return the snapshot without the groups that the operator's patterns leave out.
 
-    All harmless states have 0. They alternate often, and would keep reordering an open page.
+    The sampler stores all groups, because the health check, the lessons and the dead letters need the board's own.
     """
-    return progress.severity if progress.is_in_trouble else 0
+    accepts = settings.CONSOLE_GROUPS.accepts
+    groups = {name: group for name, group in snapshot.cluster.groups.items() if accepts(name)}
+    share_groups = {name: group for name, group in snapshot.cluster.share_groups.items() if accepts(name)}
+    changes = tuple(
+        entry
+        for entry in snapshot.recent_changes
+        if not isinstance(entry.change, GroupStateChanged | MemberJoined | MemberLeft) or accepts(entry.change.group)
+    )
+    return replace(snapshot, cluster=replace(snapshot.cluster, groups=groups, share_groups=share_groups), recent_changes=changes)
 
 
-def trouble_at(verdict: Verdict) -> int:
-    """Return the same number for one partition of a group."""
-    return trouble_of(Progress(verdict.status, verdict.position.lag, cause=verdict.cause))
+def poll_of(snapshot: Snapshot) -> Poll:
+    """Return the selected groups with their progress, in the form from which the monitor makes its JSON and metrics."""
+    cluster, accepts = snapshot.cluster, settings.CONSOLE_GROUPS.accepts
+    groups = dict(sorted({**cluster.share_groups, **cluster.groups}.items()))
+    samples = recent_samples(snapshot)
+    return Poll(
+        [WatchedGroup(group, assess(group, samples)) for name, group in groups.items() if accepts(name)],
+        is_complete=cluster.groups_complete,
+        error=_error_of(snapshot),
+        denied=cluster.denied,
+        failures=cluster.failures,
+        cluster_id=cluster.cluster_id,
+        filtered_out=tuple(name for name in groups if not accepts(name)),
+    )
+
+
+def _error_of(snapshot: Snapshot) -> str:
+    if snapshot.is_current:
+        return ""
+    if snapshot.cluster.alive:
+        return "the latest snapshot of the cluster is out of date"
+    return " ".join(snapshot.cluster.failures) or "no broker responds"
 
 
 def in_topic(group: Group, topic: str) -> Group:

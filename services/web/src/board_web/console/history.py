@@ -46,7 +46,15 @@ def _comparable_state(cluster: Cluster) -> tuple[object, ...]:
     quorum = cluster.quorum
     voters = None if quorum is None else (quorum.leader, quorum.epoch, len(quorum.voters), caught_up_voters(quorum, cluster))
     transactions = cluster.transactions, cluster.transactions_complete
-    return voters, cluster.brokers, cluster.partitions, cluster.groups_complete, transactions, cluster.share_groups
+    return (
+        voters,
+        cluster.brokers,
+        cluster.partitions,
+        cluster.groups_complete,
+        transactions,
+        cluster.share_groups,
+        cluster.failures,
+    )
 
 
 def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
@@ -62,16 +70,18 @@ def _positions(cluster: Cluster) -> list[tuple[object, ...]]:
     ]
 
 
-def next_snapshot(last: Snapshot | None, now_ms: int, cluster: Cluster | None, *, hangs: bool = False) -> Snapshot:
+def next_snapshot(
+    last: Snapshot | None, now_ms: int, cluster: Cluster | None, *, hangs: bool = False, reason: str = ""
+) -> Snapshot:
     """Build the snapshot that follows `last`.
 
-    `cluster` is None if no broker responds. The previous state is then kept, with every broker marked as down, and `hangs` tells
-    whether the requests timed out.
+    `cluster` is None if no broker responds. The previous state is then kept, with every broker marked as down. `hangs` tells
+    whether the requests timed out, and `reason` is their error.
     """
     previous = last.cluster if last is not None else Cluster()
     if cluster is None:
         unresponsive = {node_id: replace(broker, answers=False, hangs=hangs) for node_id, broker in previous.brokers.items()}
-        state = replace(previous, brokers=unresponsive)
+        state = replace(previous, brokers=unresponsive, failures=(reason,) if reason else ())
         seen_ms = last.seen_ms if last is not None else 0  # The time of the last response from a broker.
     else:
         # Groups are incomplete while a coordinator does not respond. The missing ones then keep their state, but no lag.

@@ -123,10 +123,12 @@ def draw(
     *,
     is_current: bool = True,
     past_end: Collection[Position] = (),
+    ranks: Mapping[str, int] | None = None,
 ) -> Map:
     """Build the map of the topics in `names`, or else of the board's own.
 
     `about` names the consumer groups to prefer. `past_end` has the positions that are known to stay beyond their log's end.
+    `ranks` is as for `readers`.
     """
     topics: dict[str, list[Partition]] = defaultdict(list)
     for partition in cluster.partitions.values():
@@ -134,7 +136,7 @@ def draw(
             topics[partition.topic].append(partition)
     row_topics = _fitting(topics.keys(), topics, FOUND_PARTITIONS_MAX) if names else _shown(cluster, topics)
     places = {node_id: place for place, node_id in enumerate(sorted(cluster.brokers))}  # Each broker's column number.
-    groups = readers(cluster, row_topics, about)
+    groups = readers(cluster, row_topics, about, ranks)
     all_positions = [position for name in groups for position in cluster.groups[name].positions]
     cells = {
         (position.group, position.topic, position.partition): Reader(position.committed, position.lag, position in past_end)
@@ -194,10 +196,18 @@ def _fitting(names: Iterable[str], topics: Mapping[str, list[Partition]], room: 
     return row_topics
 
 
-def readers(cluster: Cluster, topics: Iterable[str], about: Collection[str] = ()) -> tuple[str, ...]:
-    """Choose the group columns: the groups that consume most of these topics, restricted to `about` if any of those qualify."""
+def readers(
+    cluster: Cluster, topics: Iterable[str], about: Collection[str] = (), ranks: Mapping[str, int] | None = None
+) -> tuple[str, ...]:
+    """Choose the group columns among the groups that consume these topics, restricted to `about` if any of those qualify.
+
+    Groups in trouble come first, by their `ranks`, and then those that consume most of the topics.
+    """
+    ranks = ranks or {}
     counts = {name: len({position.topic for position in group.positions} & set(topics)) for name, group in cluster.groups.items()}
-    ranking = sorted((name for name, count in counts.items() if count), key=lambda name: (-counts[name], name))
+    ranking = sorted(
+        (name for name, count in counts.items() if count), key=lambda name: (-ranks.get(name, 0), -counts[name], name)
+    )
     candidates = [name for name in ranking if name in about] or ranking
     return tuple(sorted(candidates[:GROUPS_MAX]))
 

@@ -13,7 +13,6 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 
 from board_lessons.drill import PLAYGROUND
-from django.conf import settings
 from servicekit.runtime.kafka_config import client_file
 from servicekit.tasks.queues import NAMESPACE
 from tinykraft_celery.admin import Counts, Queue
@@ -47,7 +46,7 @@ class Row:
 
 def has_tasks(topic: str) -> bool:
     """Return whether the topic's records may contain task arguments."""
-    return not settings.CONSOLE_IS_STANDALONE and _TOPIC.fullmatch(topic) is not None
+    return _TOPIC.fullmatch(topic) is not None
 
 
 class _Counter:

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
-from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
@@ -17,8 +16,9 @@ from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.records import Excerpt, before, offset_at
 from tinykraft_cluster.values import Cluster, Partition, TopicPartition
 
-from board_web.console import contents, queues, snapshots
-from board_web.console.access import is_staff, readable
+from board_web.console import contents, snapshots
+from board_web.console.access import readable
+from board_web.console.backend import backend
 from board_web.console.brokers import ask_leader
 
 RECORDS = 25  # The page size.
@@ -51,11 +51,11 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
         "is_live": is_live,
         "wanted": position,
         "read": response,
-        "has_tasks": queues.has_tasks(topic),
+        "has_tasks": backend().has_tasks(topic),
     }
     if response is not None:  # None if the partition's leader does not respond.
         excerpt, nearest = response
-        for_staff = shows_raw(request, topic) and (settings.CONSOLE_IS_STANDALONE or not is_live)
+        for_staff = backend().shows_raw(request, topic, is_shared=is_live)
         entries = contents.entries(topic, excerpt.records, for_staff=for_staff)
         entries = [contents.with_outcome(entry, excerpt) for entry in entries]
         # The last stable offset, if an open transaction holds it back.
@@ -65,10 +65,8 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
 
 
 def shows_raw(request: HttpRequest, topic: str) -> bool:
-    """Return whether this reader sees raw keys, values and headers. Staff do, except for the arguments of Celery tasks."""
-    if settings.CONSOLE_IS_STANDALONE:  # There, the ACLs of the cluster decide.
-        return True
-    return is_staff(request) and not queues.has_tasks(topic)
+    """Return whether this reader sees raw keys, values and headers."""
+    return backend().shows_raw(request, topic)
 
 
 def _neighbours(cluster: Cluster, partition: Partition) -> list[int]:

@@ -3,7 +3,7 @@
 While somebody views the console, it takes two snapshots a second, or one if nothing has changed for a while. Otherwise it
 publishes which brokers are up, for the status line of every page: each second while any page is open, and else every few seconds.
 Each snapshot is also recorded in the history of offsets. On a learner's board, one is taken for that every five seconds even
-without viewers (ADR 0176).
+without viewers (ADR 0176). On other boards, that happens only while a program reads the groups' metrics or JSON.
 """
 
 import asyncio
@@ -16,14 +16,17 @@ from contextlib import suppress
 import uvloop
 from django.conf import settings
 from django.db import Error
+from prometheus_client import Metric
 from redis import Redis, RedisError
 from servicekit.outbox import idling, lease
+from tinykraft_cluster.monitor.metrics import group_metrics
 from tinykraft_cluster.snapshots import NoResponse, Watch
 from tinykraft_cluster.values import Cluster
 
 from board_web.console import snapshot_store
 from board_web.console.brokers import security
-from board_web.console.history import has_changed, next_snapshot
+from board_web.console.group_status import poll_of
+from board_web.console.history import GAP_MS, has_changed, next_snapshot
 from board_web.console.offsets.recorder import Recorder
 from board_web.console.snapshots import LAG_SECONDS, Snapshot, decode, encode
 from board_web.site import mode
@@ -52,6 +55,7 @@ class Sampler:
         self._changed_at = 0.0  # When the cluster last changed.
         self._asked_at = -math.inf  # When `_idle` last polled the brokers.
         self._leaderless_since = 0.0  # 0 while every partition has a live leader.
+        self._records_unseen = False  # Whether the history is recorded while no page of the console is open.
 
     def run(self, stop: threading.Event) -> None:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
@@ -59,6 +63,17 @@ class Sampler:
 
     def problem(self) -> str | None:
         return None
+
+    def metrics(self) -> list[Metric]:
+        """Return the groups' metrics from the last snapshot, and keep the snapshots coming. Raises RedisError.
+
+        There are none from a standby replica, or before the first snapshot after a pause.
+        """
+        snapshot_store.mark_monitored(self._valkey)
+        snapshot = self._last
+        if snapshot is None or time.time() * 1000 - snapshot.at_ms > GAP_MS:
+            return []
+        return group_metrics(poll_of(snapshot))
 
     async def _run(self, stop: threading.Event) -> None:
         is_wanted = False
@@ -71,7 +86,7 @@ class Sampler:
                 try:
                     is_wanted = await (self._sample(watch) if is_wanted else self._idle(watch))
                 except RedisError as error:
-                    log.debug("looks cannot be kept: %s", error)
+                    log.debug("snapshots cannot be stored: %s", error)
                     await asyncio.sleep(IDLE_SECONDS)
 
     async def _is_standby(self) -> bool:
@@ -86,6 +101,7 @@ class Sampler:
     async def _idle(self, watch: Watch) -> bool:
         """Publish which brokers are up if that is due, and wait. Return whether a console page wants a snapshot."""
         self._stored_ms = 0  # Makes `_sample` store its next snapshot even if nothing has changed.
+        self._records_unseen = not mode.kafka_is_for_staff() or snapshot_store.is_monitored(self._valkey)
         now = time.monotonic()
         pause_seconds = min(self._asked_at + UNSEEN_SECONDS - now, self._seconds_until_recording())
         idling.sleep(now, pause_seconds)  # Any open page keeps the worker awake.
@@ -102,8 +118,8 @@ class Sampler:
         return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers)
 
     def _seconds_until_recording(self) -> float:
-        """Return the time until the history needs a snapshot although nobody looks. On a club's board it never does."""
-        if mode.kafka_is_for_staff():
+        """Return the time until the history needs a snapshot although nobody looks, which may be never."""
+        if not self._records_unseen:
             return math.inf
         interval, elapsed_seconds = divmod(time.time(), LAG_SECONDS)
         is_recorded = self._last is not None and self._last.at_ms // 1000 // LAG_SECONDS == interval
@@ -111,11 +127,11 @@ class Sampler:
 
     async def _take_snapshot(self, watch: Watch) -> Snapshot:
         """Poll the cluster, record its offsets, and return the snapshot that follows the last one."""
-        cluster, hangs = None, False  # `hangs`: the requests timed out, as opposed to being refused.
+        cluster, hangs, reason = None, False, ""  # `hangs`: the requests timed out, as opposed to being refused.
         try:
             cluster = await watch.snapshot()
         except NoResponse as error:
-            hangs = error.hangs
+            hangs, reason = error.hangs, error.reason
         if self._last is None:
             self._last = self._last_stored()
         now_ms = int(time.time() * 1000)
@@ -124,7 +140,7 @@ class Sampler:
                 self._recorder.record_outage(now_ms)
             else:
                 self._recorder.record(now_ms, cluster)
-        return next_snapshot(self._last, now_ms, cluster, hangs=hangs)
+        return next_snapshot(self._last, now_ms, cluster, hangs=hangs, reason=reason)
 
     async def _sample(self, watch: Watch) -> bool:
         """Take and store one snapshot. Return whether a page wants another."""

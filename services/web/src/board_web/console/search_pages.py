@@ -8,15 +8,14 @@ from http import HTTPStatus
 from typing import Any
 
 from django import forms
-from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse, QueryDict
 from django.shortcuts import render
 from django.utils.translation import gettext_lazy as _
-from servicekit.envelope import KINDS
 from tinykraft_cluster.records import FETCH_BYTES
 
-from board_web.console import queues, searching, snapshots
+from board_web.console import searching, snapshots
 from board_web.console.access import readable
+from board_web.console.backend import backend
 from board_web.console.matching import Criteria
 from board_web.console.record_pages import shows_raw
 from board_web.console.topic_pages import Topic, topics_of
@@ -54,7 +53,7 @@ class SearchForm(Form):
     def __init__(self, data: QueryDict | None, topic: Topic) -> None:
         super().__init__(data)
         self._topic = topic
-        if settings.CONSOLE_IS_STANDALONE:  # Only the events of a board have a type.
+        if not backend().event_kinds:
             del self.fields["type"]
 
     def clean(self) -> None:
@@ -87,10 +86,11 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
     context = {
         "topic": topic,
         "form": form,
-        "types": sorted(name for name, kind in KINDS.items() if topic.startswith(kind.topic)),  # Also for its dead letters.
+        # A topic of dead letters has the types of the topic that they come from.
+        "types": sorted(name for name, kind in backend().event_kinds.items() if topic.startswith(kind.topic)),
         "bounds": BOUNDS,
         "for_staff": for_staff,
-        "has_tasks": queues.has_tasks(topic),
+        "has_tasks": backend().has_tasks(topic),
     }
     if form.is_valid():
         cursor = form.cleaned_data["cursor"]

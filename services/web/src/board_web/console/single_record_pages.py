@@ -8,17 +8,17 @@ from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
 
-from django.conf import settings
 from django.core.exceptions import BadRequest, PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
 from django.utils.http import content_disposition_header
 from tinykraft_cluster.records import scan
-from tinykraft_cluster.values import Cluster, Partition
+from tinykraft_cluster.values import Partition
 from tinykraft_wire.record.records import Record
 
-from board_web.console import contents, dead_letters, formatting, queues, snapshots
+from board_web.console import contents, formatting, snapshots
 from board_web.console.access import readable
+from board_web.console.backend import backend
 from board_web.console.brokers import ask_leader
 from board_web.console.record_pages import OFFSET_DIGITS_MAX, shows_raw
 
@@ -52,14 +52,14 @@ def show(request: HttpRequest, topic: str, partition: int, offset: int) -> HttpR
 
     (entry,) = contents.entries(topic, [record], for_staff=for_staff, limits=contents.WHOLE)
     if isinstance(record, Record):
-        context |= _dead_letter(cluster, partition_state, record)
+        context |= backend().record_context(cluster, partition_state, record)
         if for_staff:
             context["raw"] = record
             entry = _in_format(entry, record, request.GET.get("format", ""))
     context |= {
         "entry": contents.with_outcome(entry, excerpt),
         "next_offset": next_offset if next_offset < excerpt.log_end else None,
-        "has_tasks": queues.has_tasks(topic),
+        "has_tasks": backend().has_tasks(topic),
     }
     return render(request, TEMPLATE, context)
 
@@ -70,13 +70,6 @@ def _in_format(entry: contents.Entry, record: Record, name: str) -> contents.Ent
     if name not in FORMATS:
         raise BadRequest(f"format: {name!r} is neither text nor hex")
     return replace(entry, shown_value=FORMATS[name](record.value, contents.WHOLE))
-
-
-def _dead_letter(cluster: Cluster, partition: Partition, record: Record) -> dict[str, Any]:
-    if settings.CONSOLE_IS_STANDALONE or not partition.topic.endswith(dead_letters.SUFFIX):
-        return {}
-    letter = dead_letters.letter_of(partition, record, cluster.groups)
-    return {"letter": letter, "decision": dead_letters.decision_of(letter)}
 
 
 def _download(partition: Partition, record: Record, part: str) -> HttpResponse:

@@ -2,8 +2,8 @@
 
 The sampler is the background loop that polls the cluster. It idles unless a console page has recently set the key _WANTED.
 The snapshots are in one capped stream. An unchanged snapshot is skipped, but at least one is stored every HELD_MS, so the age of
-the newest shows whether the sampler is running. All functions raise RedisError if Valkey fails. In keys and messages, "look"
-means a snapshot.
+the newest shows whether the sampler is running. All functions raise RedisError if Valkey fails. In stored data, "look" means
+a snapshot.
 """
 
 import json
@@ -24,10 +24,13 @@ HELD_MS = 6000  # How long a stored snapshot counts as current without a newer o
 WANTED_SECONDS = 15
 # The lifetime of the key that marks the sampler as active, which it renews with each snapshot.
 WORKING_MS = 2500
+# How long a scrape or a request for the statuses keeps the history recorded. It is well above any usual scrape interval.
+MONITORED_SECONDS = 600
 WAIT_MS = 1500  # How long a page waits for the first snapshot after the sampler was idle.
 # The number is the version of the snapshot format, because releases cannot read each other's.
 PREFIX = "board_web:looks:2:"
 _SNAPSHOTS, _WANTED, _WORKING, _WAKE_UP = (f"{PREFIX}{name}" for name in ("kept", "wanted", "working", "bell"))
+_MONITORED = f"{PREFIX}monitored"
 
 
 @dataclass(frozen=True)
@@ -87,6 +90,15 @@ def store(client: Redis, data: bytes | None, brokers: dict[str, bool]) -> bool:
             pipe.xadd(_SNAPSHOTS, {"look": data}, maxlen=SNAPSHOTS_MAX)
         pipe.publish(CLUSTER_CHANNEL, json.dumps({"brokers": brokers, "look": data is not None}))
         return bool(pipe.execute()[0])  # The result of `exists`.
+
+
+def mark_monitored(client: Redis) -> None:
+    """Note that a program reads the groups' statuses. They need a history, so the idle sampler then records one."""
+    client.set(_MONITORED, "", ex=MONITORED_SECONDS)
+
+
+def is_monitored(client: Redis) -> bool:
+    return bool(client.exists(_MONITORED))
 
 
 def has_viewers(client: Redis) -> bool:

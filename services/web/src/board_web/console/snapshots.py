@@ -1,7 +1,7 @@
 """Snapshots of the Kafka cluster for the console: their format, and loading the current one or a recent one.
 
-A background loop, the sampler, polls the cluster and stores the snapshots in Valkey. Messages call a snapshot a "look". A
-snapshot includes the changes that led to it, so a page needs only one.
+A background loop, the sampler, polls the cluster and stores the snapshots in Valkey. A snapshot includes the changes that
+led to it, so a page needs only one.
 """
 
 import json
@@ -9,10 +9,8 @@ import time
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from functools import cache, lru_cache
-from typing import cast
+from functools import lru_cache
 
-from django.conf import settings
 from django.core.exceptions import BadRequest
 from django.http import HttpRequest
 from redis import Redis, RedisError
@@ -21,7 +19,8 @@ from tinykraft_cluster.changes import Change
 from tinykraft_cluster.encoding import change_of, cluster_of, plain
 from tinykraft_cluster.values import Cluster, Group, Quorum
 
-from board_web.console import memory_store, snapshot_store
+from board_web.console import snapshot_store
+from board_web.console.backend import backend
 
 # The lag history has the highest lag of each interval of this length, for the last ten minutes.
 LAG_SECONDS = 5
@@ -84,26 +83,12 @@ def decode(data: bytes) -> Snapshot:
         found = tuple(TimedChange(at_ms, change_of(change), count) for at_ms, change, count in timed_changes)
         return Snapshot(seen_ms, cluster_of(cluster), seen_ms, found, {name: tuple(values) for name, values in lags.items()})
     except (TypeError, AttributeError, zlib.error) as error:
-        raise ValueError(f"this is no look: {error}") from error
-
-
-@cache
-def _valkey(url: str) -> Redis:
-    return snapshot_store.connect(url)
+        raise ValueError(f"this is not a cluster snapshot: {error}") from error
 
 
 def valkey() -> Redis:
-    """Return the client with which this process's pages read snapshots and the history of offsets."""
-    if settings.CONSOLE_IS_STANDALONE:
-        return cast("Redis", memory_store.sorted_sets)
-    return _valkey(settings.VALKEY_URL)
-
-
-def _stored(at_ms: int | None) -> snapshot_store.Stored | None:
-    """Return the stored snapshot of this time, or the current one."""
-    if settings.CONSOLE_IS_STANDALONE:
-        return memory_store.snapshots.at(at_ms)
-    return snapshot_store.newest(valkey()) if at_ms is None else snapshot_store.at(valkey(), at_ms)
+    """Return the client with which this process's pages read the history of offsets."""
+    return backend().history_client()
 
 
 def shown(request: HttpRequest) -> Snapshot:
@@ -114,9 +99,9 @@ def shown(request: HttpRequest) -> Snapshot:
     now_ms = int(time.time() * 1000)
     at_ms = _moment(request.GET.get("at", ""), now_ms)
     try:
-        found = _stored(at_ms)
+        found = backend().stored_snapshot(at_ms)
         if found is None:
-            raise Unavailable("nobody has looked at the cluster; does the worker of this service run?")
+            raise Unavailable("there is no snapshot of the cluster; does the worker of this service run?")
         snapshot = decode(found.data)
     except (RedisError, ValueError) as error:
         raise Unavailable(str(error)) from error
@@ -134,7 +119,7 @@ def shown(request: HttpRequest) -> Snapshot:
 def past(at_ms: int) -> Snapshot | None:
     """Return the snapshot at this time, or else the oldest one. Return None if there is none."""
     try:
-        found = _stored(at_ms)
+        found = backend().stored_snapshot(at_ms)
         return None if found is None else decode(found.data)
     except (RedisError, ValueError):
         return None

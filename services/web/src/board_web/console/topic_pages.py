@@ -17,7 +17,7 @@ from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_each
 from board_web.console.certainty import count_unconfirmed
-from board_web.console.group_status import in_topic, trouble_of
+from board_web.console.group_status import in_topic, selected
 from board_web.console.offsets.series import recent_samples
 
 INTERNAL = "__"  # The prefix of Kafka's internal topics.
@@ -82,7 +82,7 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
         "topic": topic_state,
         "rows": [(partition, sizes.get(partition.index), _unconfirmed(snapshot, partition)) for partition in row_partitions],
         "left_out": len(topic_state.partitions) - len(row_partitions),
-        "groups": _readers(snapshot, topic),
+        "groups": _readers(selected(snapshot), topic),
         "settings": settings,
     }
     return render(request, "console/topic.html", context)
@@ -102,7 +102,7 @@ def _readers(snapshot: snapshots.Snapshot, topic: str) -> list[tuple[str, Progre
             progress = assess(part, samples)
             past_end = sum(verdict.position.past_end for verdict in progress.partitions if verdict.cause == Cause.OFFSET_PAST_END)
             readers.append((name, progress, past_end))
-    return sorted(readers, key=lambda reader: -trouble_of(reader[1]))
+    return sorted(readers, key=lambda reader: -reader[1].rank)
 
 
 def _details(cluster: Cluster, topic: Topic) -> tuple[tuple[Setting, ...] | None, dict[int, int]]:

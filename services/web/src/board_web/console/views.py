@@ -1,12 +1,12 @@
 """The console's front page: a diagram of the event flow, a map of partitions and brokers, and the cluster's recent changes."""
 
-from board_events.topics import TOPICS
-from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 
-from board_web.console import cache_status, descriptions, diagram, maps, outboxes, snapshots
+from board_web.console import descriptions, diagram, maps, snapshots
 from board_web.console.access import readable
+from board_web.console.backend import backend
+from board_web.console.group_status import selected
 from board_web.console.offsets.series import recent_samples
 from board_web.site import mode
 
@@ -14,15 +14,13 @@ from board_web.site import mode
 @readable  # Admits whoever may read the console.
 def show_map(request: HttpRequest) -> HttpResponse:
     """Show the map, with `?topic=` only for the topics whose names contain that text."""
-    snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
+    snapshot, wanted = selected(snapshots.shown(request)), request.GET.get("topic", "").strip()
     topics = maps.matching(snapshot.cluster, wanted) if wanted else ()  # Empty means the default topics.
-    # The standalone console has no board, and neither the outboxes nor the cache have a history.
-    shows_board = not settings.CONSOLE_IS_STANDALONE and "at" not in request.GET
-    unsent = outboxes.counts.get() if shows_board else {}
-    charted_topics = {topic for topic, _ in snapshot.cluster.partitions} if settings.CONSOLE_IS_STANDALONE else TOPICS
+    present = {} if "at" in request.GET else backend().map_context()
+    flow = diagram.draw(snapshot.cluster, recent_samples(snapshot), present.get("unsent", {}))
     context = {
         "snapshot": snapshot,
-        "diagram": diagram.draw(snapshot.cluster, recent_samples(snapshot), unsent),
+        "diagram": flow,
         "separators": diagram.SEPARATORS,
         "is_always_recorded": not mode.kafka_is_for_staff(),
         "wanted": wanted,
@@ -34,7 +32,7 @@ def show_map(request: HttpRequest) -> HttpResponse:
         "trouble": descriptions.trouble(snapshot),  # A sentence about the most serious problem, or empty.
         # The recent changes as sentences. Lazy, because the template caches this part until there is a new change.
         "lines": lambda: descriptions.lines(snapshot),
-        "groups": maps.readers(snapshot.cluster, charted_topics),
-        "cache": cache_status.current() if shows_board else None,
+        "groups": maps.readers(snapshot.cluster, backend().charted_topics(snapshot.cluster), ranks=flow.ranks),
+        **present,
     }
     return render(request, "console/map.html", context)

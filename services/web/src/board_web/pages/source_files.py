@@ -21,7 +21,7 @@ FILES_CACHED = 32
 class SourceFilesMiddleware:
     def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
         self._get_response = get_response
-        self._read = lru_cache(FILES_CACHED if settings.CONSOLE_IS_STANDALONE else 0)(_read)
+        self._read = lru_cache(0 if settings.DEBUG else FILES_CACHED)(_read)
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
         if not request.path.startswith(settings.STATIC_URL):

@@ -22,6 +22,7 @@ from servicekit.runtime.health import check_valkey
 from board_web.clients import board, http
 from board_web.clients.schemas import Outbox
 from board_web.console import snapshots
+from board_web.console.certainty import lacks_controller
 from board_web.deployment import board_command
 from board_web.staff.health_findings import Finding, State
 
@@ -72,7 +73,7 @@ def _is_complete(snapshot: snapshots.Snapshot) -> bool:
     """Return whether the controller, every group's coordinator and every partition's leader have just responded."""
     cluster = snapshot.cluster
     has_ends = all(partition.log_end is not None for partition in cluster.partitions.values())
-    return snapshot.is_current and cluster.quorum is not None and cluster.groups_complete and has_ends
+    return snapshot.is_current and not lacks_controller(cluster) and cluster.groups_complete and has_ends
 
 
 def _result(future: Future[T]) -> T | None:

@@ -14,6 +14,7 @@ from django.utils.translation import gettext as _
 from servicekit.rest.problems import Unavailable
 
 from board_web.console.access import PROXY_HEADERS
+from board_web.console.backend import backend
 from board_web.console.brokers import ReadDenied
 from board_web.live.parts import PARTS_ALONE
 from board_web.pages.middleware import POLICY
@@ -65,7 +66,7 @@ def context(request: HttpRequest) -> dict[str, Any]:
         "request": request,
         "user": request.user,
         "frame": "pages/parts.html" if request.META.get(PARTS_ALONE) else "console/standalone.html",
-        "is_standalone": True,
+        "backend": backend(),
         "bootstrap_servers": settings.KAFKA_BOOTSTRAP_SERVERS,
         "language": get_language(),
         "languages": settings.LANGUAGES,

@@ -25,11 +25,17 @@ def _own_groups() -> set[str]:
 
 
 def by_importance(cluster: Cluster) -> list[Group]:
-    """Return the consumer groups in the order in which they get limited room: the board's own, those with members, the rest."""
+    """Return the consumer groups in the order in which they get limited room: the board's own, those with members, the rest.
+
+    Groups that the operator's patterns leave out come last.
+    """
     own_groups = _own_groups()
-    return sorted(
-        cluster.groups.values(), key=lambda group: (group.group_id not in own_groups, not group.members, group.group_id)
-    )
+
+    def key(group: Group) -> tuple[bool, bool, bool, str]:
+        name = group.group_id
+        return not settings.CONSOLE_GROUPS.accepts(name), name not in own_groups, not group.members, name
+
+    return sorted(cluster.groups.values(), key=key)
 
 
 def recorded_groups(cluster: Cluster) -> list[Group]:

@@ -14,7 +14,7 @@ from typing import Any, Literal
 
 from redis import Redis
 from redis.client import Pipeline
-from tinykraft_cluster.evidence import Checkpoint, Evidence, Reading, Track
+from tinykraft_cluster.evidence_json import evidence_from_json
 from tinykraft_cluster.samples import GroupSample, Sample
 
 PREFIX = "board_web:offsets:1:"  # The number is the version of the format.
@@ -87,19 +87,7 @@ def latest_evidence(client: Redis, from_ms: int, until_ms: int) -> Sample | None
 @lru_cache(1)
 def _decode_evidence(data: bytes) -> Sample:
     at_ms, groups = json.loads(zlib.decompress(data))
-    evidence = {
-        group_id: Evidence({name: _track(*fields) for name, fields in tracks.items()}, interval_ms)
-        for group_id, (tracks, interval_ms) in groups.items()
-    }
-    return Sample(at_ms, {}, {}, evidence=evidence)
-
-
-def _track(at_ms: int, reading: Any, checkpoints: Any, waits_ms: Any, troughs: Any, *other_fields: Any) -> Track:
-    return Track(at_ms, Reading(*reading), _checkpoints(checkpoints), tuple(waits_ms), _checkpoints(troughs), *other_fields)
-
-
-def _checkpoints(rows: Any) -> tuple[Checkpoint, ...]:
-    return tuple(map(Checkpoint._make, rows))
+    return Sample(at_ms, {}, {}, evidence={group_id: evidence_from_json(fields) for group_id, fields in groups.items()})
 
 
 def add_markers(client: Redis, markers: Iterable[Marker]) -> None:

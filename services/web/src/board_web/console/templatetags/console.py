@@ -5,7 +5,7 @@ The table is called the map, a tile is the cell of one replica, and folded topic
 """
 
 import shlex
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import lru_cache
 from typing import Any
 
@@ -17,7 +17,8 @@ from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, gettext, gettext_lazy
 from tinykraft_cluster.values import Position
 
-from board_web.console import maps
+from board_web.console import group_paths, maps
+from board_web.console.backend import backend
 from board_web.console.certainty import known_lag
 from board_web.console.descriptions import clock, iso, trouble
 from board_web.console.snapshots import LAG_SECONDS, Snapshot
@@ -56,14 +57,16 @@ def cluster_map(
     topics: Collection[str] = (),
     about: str = "",
     past_end: Collection[Position] = (),
+    *,
+    ranks: Mapping[str, int] | None = None,
 ) -> dict[str, Any]:
     """Render the table of partitions and brokers. `about` has the groups to prefer as columns, separated by spaces."""
     request, language = context["request"], get_language() or ""
-    table = maps.draw(snapshot.cluster, topics, about.split(), is_current=snapshot.is_current, past_end=past_end)
+    table = maps.draw(snapshot.cluster, topics, about.split(), is_current=snapshot.is_current, past_end=past_end, ranks=ranks)
     earlier_maps = sum(name.startswith("map") for name in noted(request))  # `noted` names the live elements rendered so far.
     return {
         "request": request,
-        "is_standalone": settings.CONSOLE_IS_STANDALONE,
+        "backend": backend(),
         "map": table,
         "rows": mark_safe("".join(_row(row, language) for row in table.rows)),  # noqa: S308 - _row escapes the topic
         "listed": listed(table.folded),
@@ -193,6 +196,12 @@ def elapsed(begin_ms: int, end_ms: int) -> str:
     """Format the time between two moments, in milliseconds if it is short."""
     took_ms = max(0, end_ms - begin_ms)
     return f"{took_ms:,} ms" if took_ms < 10_000 else f"{took_ms // 1000:,} s"
+
+
+@register.filter
+def group_path(group_id: str) -> str:
+    """Return a group's id as an argument for `{% url %}`."""
+    return group_paths.to_path(group_id)
 
 
 @register.filter

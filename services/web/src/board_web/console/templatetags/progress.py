@@ -1,51 +1,38 @@
-"""Template filters for the progress of consumer groups: their status, rates, and the widths in the diagram."""
+"""Template tags for the progress of consumer groups: their status in words, rates, and the widths in the diagram.
+
+The English texts are those of `tinykraft_cluster.wording`, which the command line prints too.
+"""
 
 from django import template
-from django.utils.translation import gettext_lazy
-from tinykraft_cluster.progress import Cause, Status
-from tinykraft_cluster.samples import partition_name
-from tinykraft_cluster.values import Position
+from django.utils.html import conditional_escape, escape, format_html
+from django.utils.safestring import SafeString, mark_safe
+from django.utils.translation import gettext, gettext_lazy
+from tinykraft_cluster import wording
+from tinykraft_cluster.progress import Cause, Progress, Status
+from tinykraft_cluster.values import Group
 
 from board_web.console import diagram
+from board_web.console.templatetags.console import record_place
+from board_web.console.templatetags.log import duration
+from board_web.ui.reversing import cached_reverse
 
 register = template.Library()
 # Each status has a symbol and a word, so that it does not depend on its colour.
-LABELS = {
-    Status.CAUGHT_UP: ("✓", gettext_lazy("Caught up")),
-    Status.CATCHING_UP: ("▼", gettext_lazy("Catching up")),
-    Status.FALLING_BEHIND: ("▲", gettext_lazy("Falling behind")),
-    Status.STUCK: ("✕", gettext_lazy("Stuck")),
-    Status.REBALANCING: ("⇄", gettext_lazy("Rebalancing")),
-    Status.NO_MEMBERS: ("■", gettext_lazy("No members")),
-    Status.UNKNOWN: ("?", gettext_lazy("Unknown")),
+_SYMBOLS = {
+    Status.CAUGHT_UP: "✓",
+    Status.CATCHING_UP: "▼",
+    Status.FALLING_BEHIND: "▲",
+    Status.STUCK: "✕",
+    Status.REBALANCING: "⇄",
+    Status.NO_MEMBERS: "■",
+    Status.UNKNOWN: "?",
 }
-_CAUSE_LABELS = {
-    Cause.BLOCKED: gettext_lazy("blocked at a record"),
-    Cause.UNASSIGNED: gettext_lazy("unassigned partition"),
-    Cause.OPEN_TRANSACTION: gettext_lazy("open transaction"),
-    Cause.NO_COMMIT: gettext_lazy("never committed"),
-    Cause.RECORDS_DELETED: gettext_lazy("records deleted unread"),
-    Cause.OFFSET_PAST_END: gettext_lazy("offset past the end"),
-    Cause.TOPIC_MISSING: gettext_lazy("missing topic"),
-    Cause.COMMITS_STOPPED: gettext_lazy("commits have stopped"),
-    Cause.OFFSETS_MOVED: gettext_lazy("offsets have moved"),
-    Cause.COMPACTED: gettext_lazy("compacted topic"),
-    Cause.BUSY_MEMBER: gettext_lazy("reading another partition"),
-    Cause.AWAITING_COMMIT: gettext_lazy("awaiting a commit"),
-    Cause.MEASURING: gettext_lazy("measuring the trend"),
-    Cause.NO_PARTITIONS: gettext_lazy("no assigned partitions"),
-    Cause.NO_RESPONSE: gettext_lazy("a broker does not respond"),
-}
+LABELS = {status: (_SYMBOLS[status], gettext_lazy(label)) for status, label in wording.STATUS_LABELS.items()}
 
 
 @register.filter
 def cause_label(cause: Cause | None) -> str:
-    return str(_CAUSE_LABELS[cause]) if cause else ""
-
-
-@register.filter
-def partition_label(position: Position) -> str:
-    return partition_name(position.topic, position.partition)
+    return gettext(wording.CAUSE_LABELS[cause]) if cause else ""
 
 
 @register.filter
@@ -54,12 +41,31 @@ def status_label(status: Status) -> str:
     return f"{symbol} {word}"
 
 
+@register.simple_tag
+def explanation(group: Group, progress: Progress) -> SafeString:
+    """Render the sentences that explain a group's status, in the reader's language."""
+    sentences = []
+    for sentence in wording.explain(group, progress):
+        values = {name: conditional_escape(_localized(value)) for name, value in sentence.values.items()}
+        sentences.append(escape(gettext(sentence.template)) % values)
+    return mark_safe(" ".join(sentences))  # noqa: S308 - the templates and their values are escaped
+
+
+def _localized(value: wording.Value) -> str:
+    """Return a placeholder's value in the reader's language. A place becomes a link to its record."""
+    match value:
+        case wording.Duration(seconds):
+            return duration(seconds)
+        case wording.Place(topic, partition, offset):
+            url = cached_reverse("console:record", topic, partition, offset)
+            return format_html('<a href="{}">{}</a>', url, record_place(topic, partition, offset))
+    return str(value)
+
+
 @register.filter
 def rate(per_second: float | None) -> str:
     """Format a rate as 0, 0.4 or 1,250."""
-    if per_second is None:
-        return "–"
-    return f"{per_second:.1f}" if 0 < per_second < 10 else f"{per_second:,.0f}"
+    return str(wording.Rate(per_second))
 
 
 @register.filter

@@ -10,6 +10,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 from django.utils.translation.template import templatize
+from tinykraft_cluster import wording
 
 from board_web.pages.catalogs import catalog_path, languages
 
@@ -19,12 +20,12 @@ LINE_LENGTH = 130
 
 
 def sources() -> Any:
-    """Return an untranslated catalog of every text in the package."""
+    """Return an untranslated catalog of every text in the package, and of the library's sentences about consumer groups."""
     from babel.messages.catalog import Catalog  # noqa: PLC0415 - the service runs without it
     from babel.messages.extract import extract  # noqa: PLC0415
 
     found = Catalog()
-    for path in sorted(PACKAGE.rglob("*.py")):
+    for path in (*sorted(PACKAGE.rglob("*.py")), Path(wording.__file__)):
         for _, message, _, _ in extract("python", io.BytesIO(path.read_bytes()), KEYWORDS):
             found.add(message)
     for path in sorted(PACKAGE.rglob("*.html")):
