@@ -79,7 +79,7 @@ def use(board: InstalledBoard) -> None:
 @pytest.mark.ci
 def test_root_wheel_runs_a_complete_board(python: Path, tmp_path: Path) -> None:
     use(InstalledBoard(tmp_path, python.with_name("board")))
-    for program in ("board", "tinykraft", "tinykraft-celery"):
+    for program in ("board", "tinykraft", "tinykraft-celery", "tinykraft-monitor"):
         assert must(tmp_path, python.with_name(program), "--version") == f"{__version__}\n"
     assert "test needs a checkout" in run(tmp_path, python.with_name("board"), "test").stderr
 

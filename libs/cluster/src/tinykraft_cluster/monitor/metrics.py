@@ -1,6 +1,6 @@
 """Turns a poll into Prometheus metrics, for the monitor and for a board. deploy/monitoring/group-alerts.yml reads them.
 
-A group has at most four series, and there are none for partitions. The status and the cause are labels of one series alone, so
+A group has at most five series, and there are none for partitions. The status and the cause are labels of one series alone, so
 that the others continue when they change. Every series of a group has the label `cluster_id`, by which alert rules merge the
 replicas that watch one cluster, and keep different clusters apart.
 """
@@ -10,11 +10,14 @@ import zlib
 from prometheus_client.metrics_core import GaugeMetricFamily, Metric
 
 from tinykraft_cluster.monitor.polls import Poll, WatchedGroup, worst_first
+from tinykraft_cluster.progress import Progress
+from tinykraft_cluster.wording import CAUSE_LABELS, STATUS_LABELS
 
 GROUPS_MAX = 1000
 # Kafka allows a group's id 32,767 bytes. A label of that size in each series would make a page of over 100 MB.
 _LABEL_CHARACTERS_MAX = 255
 _GROUP_LABELS = ("cluster_id", "group")
+_STATUS_LABELS = ("status", "cause", "description")
 
 
 def group_metrics(poll: Poll, groups_max: int = GROUPS_MAX) -> list[Metric]:
@@ -34,20 +37,28 @@ def group_metrics(poll: Poll, groups_max: int = GROUPS_MAX) -> list[Metric]:
 
 
 def _metrics_of_groups(groups: list[WatchedGroup], cluster_id: str) -> list[Metric]:
-    status = _gauge("tinykraft_group_status_info", "Always 1. The labels have the status and its cause.", "status", "cause")
+    status = _gauge("tinykraft_group_status_info", "Always 1. The labels have the status and its cause.", *_STATUS_LABELS)
     in_trouble = _gauge("tinykraft_group_in_trouble", "Whether the group needs somebody's attention.")
+    abandoned = _gauge("tinykraft_group_abandoned", "Whether the group has no members, and no consumer was seen lately.")
     lag = _gauge("tinykraft_group_lag_records", "Records that the group has yet to commit. It is absent while unknown.")
     lag_seconds = _gauge("tinykraft_group_lag_seconds", "The age of the oldest of those records. It is absent while unknown.")
     for watched in groups:
         progress = watched.progress
         labels = [cluster_id, _label_of(watched.group.group_id)]
-        status.add_metric([*labels, progress.status, progress.cause or ""], 1)
+        status.add_metric([*labels, progress.status, progress.cause or "", _in_words(progress)], 1)
         in_trouble.add_metric(labels, int(progress.is_in_trouble))
+        abandoned.add_metric(labels, int(progress.is_abandoned))
         if progress.lag is not None:
             lag.add_metric(labels, progress.lag)
         if watched.lag_seconds is not None:
             lag_seconds.add_metric(labels, watched.lag_seconds)
-    return [status, in_trouble, lag, lag_seconds]
+    return [status, in_trouble, abandoned, lag, lag_seconds]
+
+
+def _in_words(progress: Progress) -> str:
+    """Return words for an alert, such as `Stuck: crash loop`. They have no figures, each of which would start a new series."""
+    status = STATUS_LABELS[progress.status]
+    return f"{status}: {CAUSE_LABELS[progress.cause]}" if progress.cause else status
 
 
 def _gauge(name: str, description: str, *more_labels: str) -> GaugeMetricFamily:
