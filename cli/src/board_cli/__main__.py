@@ -18,6 +18,7 @@ from typing import Any
 
 from board_lessons.drills import DRILLS
 from board_lessons.text import LANGUAGES
+from tinykraft_cluster.monitor.options import add_cluster_options, add_groups_options
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 from tinykraft_wire.macos import raise_open_files_limit
 
@@ -161,10 +162,8 @@ def build_parser() -> argparse.ArgumentParser:
         "groups",
         "Show per group, topic and partition: committed offset, log end offset, lag in records and in seconds, member, host.",
     )
-    groups.add_argument("group", nargs="?", metavar="GROUP", help="only this consumer group")
-    groups.add_argument("--watch", action="store_true", help="update every second, with status, rates and recent lag")
-    groups.add_argument("--json", action="store_true", help="print JSON, with status and rates; with --watch, a line each second")
-    _add_cluster_options(groups, is_required=False)
+    add_groups_options(groups)
+    add_cluster_options(groups, is_required=False)
     _add_console_command(add)
     add("metrics", "Print a configuration for Prometheus with the metrics address of every process.")
     add("jobs", "Run the periodic jobs now: compare the projections with the owning services, and repair what differs.")
@@ -204,14 +203,9 @@ def _describe_commands(summaries: dict[str, str]) -> str:
     return "\n".join(lines)
 
 
-def _add_cluster_options(command: argparse.ArgumentParser, *, is_required: bool) -> None:
-    command.add_argument("--bootstrap-server", required=is_required, metavar="HOST:PORT", help="brokers of any Kafka cluster")
-    command.add_argument("--command-config", metavar="FILE", help="Kafka's client properties, for TLS and SASL")
-
-
 def _add_console_command(add: Callable[..., argparse.ArgumentParser]) -> None:
     console = add("console", "Serve the console for any Kafka cluster, without a board; it only reads.", data=False)
-    _add_cluster_options(console, is_required=True)
+    add_cluster_options(console, is_required=True)
     console.add_argument("--port", type=_port, default=CONSOLE_PORT, metavar="N", help="default: %(default)s; 0 takes a free one")
 
 

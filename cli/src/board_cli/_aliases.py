@@ -7,8 +7,16 @@ members of `Layout` (`deployment._former_members`).
 """
 
 ALIASES = {
+    "board_cli.clients.group_watch:INTERVAL_SECONDS": "tinykraft_cluster.monitor.polling:INTERVAL_SECONDS",
+    "board_cli.clients.group_watch:POLLS_KEPT": "tinykraft_cluster.monitor.polling:POLLS_KEPT",
+    "board_cli.clients.group_watch:Poll": "tinykraft_cluster.monitor.polls:Poll",
+    "board_cli.clients.group_watch:WatchedGroup": "tinykraft_cluster.monitor.polls:WatchedGroup",
     "board_cli.clients.people:TIMEOUT_SECONDS": "board_cli.clients.accounts_service:TIMEOUT_SECONDS",
     "board_cli.commands._health": "board_cli.supervisor.health",
+    "board_cli.commands.groups:BARS": "tinykraft_cluster.monitor.tables:BARS",
+    "board_cli.commands.groups:COLUMNS": "tinykraft_cluster.monitor.tables:COLUMNS",
+    "board_cli.commands.groups:NO_GROUPS": "tinykraft_cluster.monitor.notices:NO_GROUPS",
+    "board_cli.commands.groups:sparkline": "tinykraft_cluster.monitor.tables:sparkline",
     "board_cli.commands.restore:COMPOSE_COMMAND": "board_cli.deployment.containerized:COMPOSE_RESTORE",
     "board_cli.commands.status:LOG_WATCH": "board_cli.supervisor.health:LOG_WATCH",
     "board_cli.commands.status:MAIL": "board_cli.supervisor.health:MAIL",

@@ -36,8 +36,8 @@ def run(servers, monkeypatch, capsys):
     monkeypatch.setattr(groups, "require_running", lambda data: (SimpleNamespace(bootstrap_servers=servers), None))
     monkeypatch.setattr(group_watch, "REQUEST_TIMEOUT_SECONDS", 60)
 
-    async def two_polls(bootstrap_servers, security):
-        polls = group_watch.poll_groups(bootstrap_servers, security)
+    async def two_polls(bootstrap_servers, group_filter):
+        polls = group_watch.poll_groups(bootstrap_servers, group_filter=group_filter)
         yield await anext(polls)
         yield await anext(polls)
 
@@ -85,5 +85,13 @@ def test_watch_prints_each_poll(run):
     assert [len(json.loads(line)["items"]) for line in run("--watch", "--json").splitlines()] == [2, 2]
 
 
-def test_sparkline_tells_no_lag_from_a_small_and_an_unknown_one():
-    assert groups.sparkline([0, 1, None, 1000]) == "▁▂·█"
+@pytest.mark.parametrize("options", [[], ["--json"], ["--watch"], ["--check", "--seconds", "1"]])
+def test_ignored_group_of_the_board_is_in_no_output(run, options):
+    output = run("--ignore", ".*smile.*", *options)
+    assert "smile" not in output
+    assert "other" in output or "1 of 1 group is healthy" in output
+
+
+def test_check_tells_a_stopped_board_from_trouble(tmp_path, capsys):
+    assert groups.run(build_parser().parse_args(["groups", "--check", "--data", str(tmp_path)])) == 3
+    assert "cannot ask: no board is running" in capsys.readouterr().out
