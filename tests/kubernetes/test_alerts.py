@@ -11,6 +11,8 @@ import pytest
 import yaml
 from board_cli.services import ROOT, SERVICES
 from kubernetes.release import run
+from tinykraft_cluster.monitor.metrics import group_metrics
+from tinykraft_cluster.monitor.polls import Poll
 
 GROUPS = yaml.safe_load((ROOT / "deploy/monitoring/alerts.yml").read_text())["groups"]
 RULES = {rule["alert"]: rule["expr"] for group in GROUPS for rule in group["rules"]}
@@ -31,8 +33,18 @@ def test_missing_service_alert_covers_every_service() -> None:
     assert named == {(name, "server") for name in SERVICES} | {(name, "jobs") for name in SERVICES if SERVICES[name].jobs}
 
 
+def test_group_rules_use_only_metrics_that_are_served_and_the_manual_lists_all() -> None:
+    served = {metric.name for metric in group_metrics(Poll([], is_complete=True))}
+    rules = (ROOT / "deploy/monitoring/group-alerts.yml").read_text()
+    assert set(re.findall(r"tinykraft_[a-z_]+", rules)) <= served
+    for page in ("monitor.md", "monitor.ko.md"):
+        named = set(re.findall(r"`(\w+)`", (ROOT / "docs" / page).read_text("utf-8")))
+        assert {*served, *re.findall(r"- alert: (\w+)", rules)} <= named
+
+
 @pytest.mark.soak
-def test_prometheus_fires_the_rules_for_faults_and_for_nothing_else() -> None:
+@pytest.mark.parametrize("cases", ["alerts.yaml", "group-alerts.yaml"])
+def test_prometheus_fires_the_rules_for_faults_and_for_nothing_else(cases: str) -> None:
     if shutil.which("promtool") is None:
         pytest.skip("Prometheus: the program promtool is not on the PATH")
-    run("promtool", "test", "rules", Path(__file__).with_name("testdata") / "alerts.yaml")
+    run("promtool", "test", "rules", Path(__file__).with_name("testdata") / cases)

@@ -14,7 +14,7 @@ def run(arguments: argparse.Namespace) -> int:
         "board": {name: f"{HOST}:{port}" for name, port in layout.port_numbers.service_metrics_ports().items()},
         "brokers": {spec.name: urlsplit(spec.metrics_url).netloc for spec in layout.processes() if spec.metrics_url},
     }
-    lines = ["global:", "  scrape_interval: 15s", "rule_files: [alerts.yml]", "scrape_configs:"]
+    lines = ["global:", "  scrape_interval: 15s", "rule_files: [alerts.yml, group-alerts.yml]", "scrape_configs:"]
     for job, targets in jobs.items():
         if targets:
             lines += [f"  - job_name: {job}", "    static_configs:", "      - targets:"]
