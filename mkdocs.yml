@@ -69,6 +69,7 @@ nav:
       - docs/getting-started.md
       - Lessons on Kafka: docs/learn/README.md
       - The console: docs/console.md
+      - Alerts on consumer groups: docs/monitor.md
       - Exercises: docs/exercises.md
       - The REST API: docs/rest-api.md
       - Examples: docs/examples.md
@@ -76,6 +77,7 @@ nav:
       - 한국어:
           - docs/getting-started.ko.md
           - docs/learn/README.ko.md
+          - docs/monitor.ko.md
           - docs/exercises.ko.md
           - docs/overview.ko.md
           - docs/tours/event.ko.md
