@@ -14,6 +14,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from tinykraft.testing import BrokerProcess
 from tinykraft.testing import Cluster as Brokers
+from tinykraft_cluster import queries
 from tinykraft_cluster.changes import BrokerStarted, BrokerStopped, changes
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Conversation
@@ -21,6 +22,7 @@ from tinykraft_cluster.record_times import PARTITION_BYTES
 from tinykraft_cluster.snapshots import RESPONSE_TIMEOUT_SECONDS, NoResponse, Watch, address_of, take_snapshot
 from tinykraft_cluster.values import Cluster
 from tinykraft_wire.client.exchange import RequestUnsupported
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterRequest
 from waiting import TIMEOUT_SECONDS, wait_until
@@ -205,3 +207,23 @@ def test_failed_bootstrap_queries_leave_no_unretrieved_task_exceptions(monkeypat
     asyncio.run(watch())
     gc.collect()
     assert complaints == []
+
+
+@pytest.mark.parametrize(
+    ("error", "reason"),
+    [
+        (RequestUnsupported("it lacks ListGroups"), "is too old or lacks a feature: it lacks ListGroups."),
+        (KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), "it responds with COORDINATOR_LOAD_IN_PROGRESS."),
+    ],
+)
+def test_failed_query_is_named_with_its_broker_and_reason(
+    kafka_broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch, error: Exception, reason: str
+) -> None:
+    async def failing(*arguments: object) -> None:
+        raise error
+
+    assert snapshot_of(kafka_broker.bootstrap_servers).failures == ()
+    monkeypatch.setattr(queries, "groups", failing)
+    (failure,) = snapshot_of(kafka_broker.bootstrap_servers).failures
+    assert "groups of broker 1 failed" in failure
+    assert failure.endswith(reason)

@@ -43,6 +43,7 @@ class Connection(asyncio.Protocol):
         self, host: str, port: int, on_lost: Callable[[], None] = lambda: None, security: ClientSecurity = PLAINTEXT
     ) -> None:
         self.cache = IdentityCache(_RESULTS_CACHED)
+        self.received_bytes = 0  # Without those of fetched records, which have a budget of their own.
         self._address = host, port
         self._on_lost = on_lost
         self._security = security
@@ -81,6 +82,10 @@ class Connection(asyncio.Protocol):
     @property
     def is_open(self) -> bool:
         return self._exchange.failure is None
+
+    def lacks(self, request: type[Request], version: int) -> bool:
+        """Return whether the broker is known not to have an API in `version` or above."""
+        return self._exchange.ready and not self._exchange.supports(request, version)
 
     def ask(self, request: Request, response: type[R], *, version_max: int | None = None) -> Awaitable[R]:
         """Send a request, and return an awaitable for its response, which has the type `response`.
@@ -141,6 +146,8 @@ class Connection(asyncio.Protocol):
         return self.cache.of(codec.encode, message, version)
 
     def _decode(self, cls: type[M], version: int, frame: Buffer, start: int) -> M:
+        if cls.API_KEY != ApiKey.FETCH:
+            self.received_bytes += len(frame)
         if len(frame) > CACHED_RESPONSE_BYTES_MAX or cls.API_KEY in LOGIN_KEYS:
             return codec.decode(cls, version, frame, start)
         key = cls, version, bytes(frame[start:])

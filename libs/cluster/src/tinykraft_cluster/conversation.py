@@ -68,6 +68,13 @@ class Conversation:
         self._connecting = asyncio.Lock()
         self._connection: Connection | None = None
 
+    def take_received_bytes(self) -> int:
+        """Return the size of the responses since the last call, without those of Fetch."""
+        if self._connection is None:
+            return 0
+        received_bytes, self._connection.received_bytes = self._connection.received_bytes, 0
+        return received_bytes
+
     async def ask(self, question: Query[T]) -> T:
         """Run a query and return its result. Raises NoResponse if it fails; after a timeout the connection is closed as well."""
         host, port = self.address
@@ -128,6 +135,11 @@ class Newest(Generic[T]):
             self.result, self.failure, self.hangs = await query(), None, False
         except NoResponse as error:
             self.result, self.failure, self.hangs = None, error, error.hangs
+
+    def take_failure(self) -> NoResponse | None:
+        """Return the failure only once. This is for a query that may not be needed again, and so would seem to fail forever."""
+        failure, self.failure = self.failure, None
+        return failure
 
     def close(self) -> None:
         if self._asking is not None:

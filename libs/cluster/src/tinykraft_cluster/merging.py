@@ -8,11 +8,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
+from tinykraft_wire.protocol.errors import ErrorCode
+
 from tinykraft_cluster.group_details import ShareOffset, ShareOffsets
 from tinykraft_cluster.queries import Coordinated, Names, Overview, Reassignments
 from tinykraft_cluster.record_times import Place
 from tinykraft_cluster.transactions import NONE_OPEN, Opened
-from tinykraft_cluster.values import SHARE, Group, Member, Partition, Position, TopicPartition, Transaction
+from tinykraft_cluster.values import SHARE, STREAMS, Group, Member, Partition, Position, TopicPartition, Transaction
 
 OFFSETS_TOPIC = "__consumer_offsets"
 TRANSACTIONS_TOPIC = "__transaction_state"
@@ -21,7 +23,7 @@ PARTITIONS_CACHED = 4096
 
 @dataclass(frozen=True)
 class Report:
-    """One broker's offsets, groups and open transactions. `groups` is None while it loads them.
+    """One broker's offsets, groups and open transactions. `groups` is None after `groups_error`, e.g. while it loads them.
 
     `starts`, `ends` and `stable` have the log start offsets, high watermarks and last stable offsets of the partitions that it
     leads. `stable` is None if it is the same as `ends`.
@@ -34,6 +36,7 @@ class Report:
     groups: tuple[Coordinated, ...] | None
     stable: Mapping[TopicPartition, int] | None = None
     opened: Opened = NONE_OPEN  # The open transactions that it coordinates.
+    groups_error: ErrorCode | None = None
 
 
 def knows_transactions(seen: Overview) -> bool:
@@ -203,6 +206,8 @@ def _group(
 ) -> Group:
     """Build a group with a `Position` for each partition that is assigned, has a committed offset, or is subscribed to."""
     owners = {key: member for member in group.members for key in member.assignment}
+    if group.type == STREAMS:  # A task may have a number that only one of its input topics reaches.
+        owners = {key: member for key, member in owners.items() if key in partitions}
     # A consumer may take minutes to notice a new partition, and nobody reads it meanwhile.
     subscribed = {key for topic in group.subscribed for key in _partitions_of(topic, partitions)}
     positions = []

@@ -17,7 +17,6 @@ from tinykraft_wire.client.exchange import RequestUnsupported
 from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.protocol.message import Request
 from tinykraft_wire.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from tinykraft_wire.protocol.messages.describe_groups import (
@@ -49,18 +48,27 @@ from tinykraft_wire.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsResponse,
 )
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
-from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse
+from tinykraft_wire.protocol.messages.offset_fetch import (
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchResponse,
+    OffsetFetchResponseGroup,
+)
 from tinykraft_wire.protocol.messages.share_group_describe import ShareGroupDescribeRequest, ShareGroupDescribeResponse
+from tinykraft_wire.protocol.messages.streams_group_describe import DescribedGroup as StreamsGroup
+from tinykraft_wire.protocol.messages.streams_group_describe import StreamsGroupDescribeRequest, StreamsGroupDescribeResponse
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.values import CLASSIC, SHARE, Broker, Member, Partition, Quorum, TopicPartition, Voter
+from tinykraft_cluster.values import CLASSIC, SHARE, STREAMS, Broker, Member, Partition, Quorum, TopicPartition, Voter
 
 METADATA_TOPIC = "__cluster_metadata"
 LATEST, EARLIEST = -1, -2  # The special timestamps of a ListOffsets request.
 CONSUMER = -1  # The replica id of a client that is not a broker.
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 OFFSET_FETCH_VERSION = 9  # The newest version of OffsetFetch that identifies topics by name.
+_ONE_GROUP_VERSION = 7  # The newest version of OffsetFetch that names one group. Kafka 2.8 has no newer one.
+_FENCED_BROKERS_VERSION = 2  # The version of DescribeCluster that came with Kafka 4.0.
 NEWER_PROTOCOL = "consumer"  # The type of a group that uses the KIP-848 protocol.
 METADATA_VERSION = 11  # The newest version of Metadata that all supported releases of Apache Kafka (2.8 and newer) have.
 # These requests are constants, so that the connection's cache encodes them only once.
@@ -76,7 +84,7 @@ Reassignments = dict[TopicPartition, tuple[tuple[int, ...], tuple[int, ...]]]
 # A group that was deleted or converted since it was listed, that reads a topic which this client may not see, or whose type is
 # disabled, cannot be described. It is shown as it was listed.
 NOT_DESCRIBED = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION)
-Descriptions = DescribeGroupsResponse | ConsumerGroupDescribeResponse | ShareGroupDescribeResponse
+Descriptions = DescribeGroupsResponse | ConsumerGroupDescribeResponse | ShareGroupDescribeResponse | StreamsGroupDescribeResponse
 
 
 @dataclass(frozen=True)
@@ -90,12 +98,13 @@ class Overview:
 
 @dataclass(frozen=True)
 class Names:
-    """The ids of a broker's groups by type. `all` has the classic and consumer groups, which commit offsets."""
+    """The ids of a broker's groups by type. `all` has those that commit offsets, which share groups do not."""
 
     all: tuple[str, ...] = ()
     classic: tuple[str, ...] = ()
     consumer: tuple[str, ...] = ()
     share: tuple[str, ...] = ()
+    streams: tuple[str, ...] = ()
 
 
 NO_NAMES = Names()
@@ -117,11 +126,11 @@ class Coordinated:
 
 
 async def overview(connection: Connection) -> Overview:
-    try:
-        return await _described(connection)
-    except RequestUnsupported:  # Older brokers have only the Metadata API.
-        metadata = await connection.ask(MetadataRequest(topics=None), MetadataResponse, version_max=METADATA_VERSION)
-        return connection.cache.of(_from_metadata, metadata)
+    if not connection.lacks(DescribeClusterRequest, _FENCED_BROKERS_VERSION):
+        with contextlib.suppress(RequestUnsupported):  # A new connection does not know the broker's versions yet.
+            return await _described(connection)
+    metadata = await connection.ask(MetadataRequest(topics=None), MetadataResponse, version_max=METADATA_VERSION)
+    return connection.cache.of(_from_metadata, metadata)
 
 
 async def _described(connection: Connection) -> Overview:
@@ -250,7 +259,7 @@ def _offsets(response: ListOffsetsResponse) -> dict[TopicPartition, int]:
 
 
 async def groups(connection: Connection, expected: Names = NO_NAMES) -> tuple[Names, tuple[Coordinated, ...]]:
-    """Return the ids and descriptions of the consumer groups and share groups that this broker coordinates.
+    """Return the ids and descriptions of the consumer, share and Streams groups that this broker coordinates.
 
     `expected` has the ids from the previous call. They are described without waiting for the list, which saves a round trip
     unless the list has changed.
@@ -265,19 +274,20 @@ async def groups(connection: Connection, expected: Names = NO_NAMES) -> tuple[Na
 
 def _names(listing: ListGroupsResponse) -> Names:
     listed_groups = _listed(listing)
-    classic, consumer, share = (
-        tuple(group.group_id for group in listed_groups if group.type == kind) for kind in (CLASSIC, NEWER_PROTOCOL, SHARE)
+    classic, consumer, share, streams = (
+        tuple(group.group_id for group in listed_groups if group.type == kind)
+        for kind in (CLASSIC, NEWER_PROTOCOL, SHARE, STREAMS)
     )
-    return Names((*classic, *consumer), classic, consumer, share)
+    return Names((*classic, *consumer, *streams), classic, consumer, share, streams)
 
 
 def _listed(listing: ListGroupsResponse) -> list[Coordinated]:
-    """Return the listed consumer and share groups, still without members and offsets. Others, e.g. Connect's, are left out."""
+    """Return the listed groups that read topics, still without members and offsets. Others, e.g. Connect's, are left out."""
     # Before Kafka 3.8 no group has a type, so it counts as classic. A group that only commits offsets has the protocol "".
     return [
         Coordinated(group.group_id, group.group_state, (), {}, kind)
         for group in listing.groups
-        if (kind := group.group_type.lower() or CLASSIC) in (NEWER_PROTOCOL, SHARE)
+        if (kind := group.group_type.lower() or CLASSIC) in (NEWER_PROTOCOL, SHARE, STREAMS)
         or (kind == CLASSIC and group.protocol_type in (PROTOCOL_TYPE, ""))
     ]
 
@@ -286,15 +296,31 @@ def _describe(connection: Connection, names: Names) -> list[Awaitable[Any]]:
     """Send the requests for the groups' offsets, and for the members of each type of group."""
     responses: list[Awaitable[Any]] = []
     if names.all:
-        request: Request = connection.cache.of(_positions_request, names.all)
-        responses.append(connection.ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION))
+        responses.append(_positions(connection, names.all))
     if names.classic:
         responses.append(connection.ask(connection.cache.of(_members_request, names.classic), DescribeGroupsResponse))
     if names.consumer:
         responses.append(connection.ask(connection.cache.of(_consumers_request, names.consumer), ConsumerGroupDescribeResponse))
     if names.share:
         responses.append(connection.ask(connection.cache.of(_share_groups_request, names.share), ShareGroupDescribeResponse))
+    if names.streams:
+        responses.append(connection.ask(connection.cache.of(_streams_request, names.streams), StreamsGroupDescribeResponse))
     return responses
+
+
+async def _positions(connection: Connection, names: tuple[str, ...]) -> OffsetFetchResponse:
+    """Return the committed offsets of these groups. Before Kafka 3.0 that takes a request for each (KIP-709)."""
+    with contextlib.suppress(RequestUnsupported):
+        request = connection.cache.of(_positions_request, names)
+        return await connection.ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION)
+    return OffsetFetchResponse(groups=await asyncio.gather(*(_positions_of_one(connection, name) for name in names)))
+
+
+async def _positions_of_one(connection: Connection, name: str) -> OffsetFetchResponseGroup:
+    request = OffsetFetchRequest(group_id=name, topics=None)
+    response = await connection.ask(request, OffsetFetchResponse, version_max=_ONE_GROUP_VERSION)
+    topics: list[Any] = response.topics  # The structures of both versions have the same fields.
+    return OffsetFetchResponseGroup(group_id=name, topics=topics, error_code=response.error_code)
 
 
 def _positions_request(names: Iterable[str]) -> OffsetFetchRequest:
@@ -311,6 +337,10 @@ def _consumers_request(names: Iterable[str]) -> ConsumerGroupDescribeRequest:
 
 def _share_groups_request(names: Iterable[str]) -> ShareGroupDescribeRequest:
     return ShareGroupDescribeRequest(group_ids=list(names))
+
+
+def _streams_request(names: Iterable[str]) -> StreamsGroupDescribeRequest:
+    return StreamsGroupDescribeRequest(group_ids=list(names))
 
 
 def _coordinated(listing: ListGroupsResponse, *responses: OffsetFetchResponse | Descriptions) -> tuple[Coordinated, ...]:
@@ -342,6 +372,8 @@ def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, A
             members = tuple(map(_member, group.members))
             subscription = _union([_subscription(member) for member in group.members])
             yield group.group_id, {"state": group.group_state, "members": members, **subscription}
+        elif isinstance(group, StreamsGroup):
+            yield group.group_id, _streams_fields(group)
         else:
             members = tuple(
                 Member(member.member_id, member.client_id, member.client_host, _assigned(member.assignment.topic_partitions))
@@ -351,13 +383,33 @@ def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, A
             yield group.group_id, {"state": group.group_state, "members": members, "epoch": group.group_epoch, **subscription}
 
 
+def _streams_fields(group: StreamsGroup) -> dict[str, Any]:
+    """A member of a Streams group owns tasks. Each reads the partition of its number in every input topic of a subtopology."""
+    subtopologies = group.topology.subtopologies if group.topology else None
+    inputs = {
+        part.subtopology_id: [*part.source_topics, *(topic.name for topic in part.repartition_source_topics)]
+        for part in subtopologies or ()
+    }
+    members = []
+    for member in group.members:
+        tasks = [(task.subtopology_id, index) for task in member.assignment.active_tasks for index in task.partitions]
+        assignment = sorted((topic, index) for subtopology, index in tasks for topic in inputs.get(subtopology, ()))
+        members.append(Member(member.member_id, member.client_id, member.client_host, tuple(assignment)))
+    topics = [topic for part in inputs.values() for topic in part]
+    subscription = _union([topics] if members else [])
+    return {"state": group.group_state, "members": tuple(members), "epoch": group.group_epoch, **subscription}
+
+
 def _union(subscriptions: list[list[str]]) -> dict[str, Any]:
     topics = frozenset(topic for subscription in subscriptions for topic in subscription)
     return {"subscribed": topics, "is_subscription_known": bool(subscriptions) and all(subscriptions)}
 
 
 def _subscribed_names(member: Any) -> list[str]:
-    return [*member.subscribed_topic_names, *(topic.topic_name for topic in member.assignment.topic_partitions)]
+    """The topics that a regular expression matches show only in the assignments. A share group's member has no target."""
+    assignments = member.assignment, getattr(member, "target_assignment", member.assignment)
+    assigned = [topic.topic_name for assignment in assignments for topic in assignment.topic_partitions]
+    return [*member.subscribed_topic_names, *assigned]
 
 
 def _subscription(member: DescribedGroupMember) -> list[str]:

@@ -1,13 +1,13 @@
-"""Reads the timestamps of the records at many offsets of one Kafka broker, with as few Fetch requests as possible.
+"""Reads the timestamps of the records at many offsets of one Kafka broker, with few and small Fetch requests.
 
 A `Place` is a partition and an offset. One request may not answer all places: it can name each partition only once, and a batch
-above the size limit is returned only for the first partition. So the missing places are requested again while that makes
-progress, and then with a larger size limit.
+above the size limit is returned only for the first partition. So the missing places are requested again, each time with a larger
+size limit, while that makes progress.
 """
 
 import random
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from tinykraft_wire.client.aborted import AbortedBatches
@@ -16,13 +16,16 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from tinykraft_wire.record.batch import BatchHeader, iter_batches
 from tinykraft_wire.record.records import iter_records
 
+from tinykraft_cluster.budget import Budget
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.queries import READ_UNCOMMITTED
 from tinykraft_cluster.values import TopicPartition
 
-# The limits to try in turn. Most batches are small, and the largest that Kafka accepts by default have 1 MiB.
-PARTITION_BYTES = (64 << 10, 2 << 20)
+# The limits to try in turn. A broker fills the limit with further batches, so the first is small. The largest batches that Kafka
+# accepts by default have 1 MiB.
+PARTITION_BYTES = (1 << 10, 16 << 10, 128 << 10, 2 << 20)
 RESPONSE_BYTES = 8 << 20
+_PARTITION_OVERHEAD_BYTES = 64  # About what a response needs for a partition, besides its records.
 FETCH_VERSION = 12  # The newest version of Fetch that identifies topics by name.
 
 Place = tuple[TopicPartition, int]
@@ -30,14 +33,15 @@ T = TypeVar("T")
 
 
 async def record_times(
-    connection: Connection, places: Iterable[Place], denied: set[str] | None = None
+    connection: Connection, places: Iterable[Place], denied: set[str] | None = None, budget: Budget | None = None
 ) -> dict[Place, int | None]:
     """The timestamp (in ms) of the first record at or after each offset.
 
     None for a record that cannot be read. A partition with an error is left out: its leader has just moved, for example.
-    `denied` is kept up to date with the topics that this client may not read.
+    `denied` is kept up to date with the topics that this client may not read. The places that `budget` does not suffice for
+    are left out too.
     """
-    return await read_at(connection, places, _first_time, READ_UNCOMMITTED, denied)
+    return await read_at(connection, places, _first_time, READ_UNCOMMITTED, denied, budget=budget)
 
 
 def some_of(places: list[Place], limit: int | None) -> list[Place]:
@@ -51,30 +55,56 @@ async def read_at(
     find: Callable[[PartitionData, int], T | None],
     isolation: int,
     denied: set[str] | None = None,
-) -> dict[Place, T | None]:
-    """Fetch the batches at each place, and return what `find` extracts from them. While that is None, fetch again."""
-    open_places = sorted(set(places))
-    results: dict[Place, T | None] = {}
-    for partition_bytes in PARTITION_BYTES:
-        previous_count = len(open_places) + 1
-        while 0 < len(open_places) < previous_count:  # until nothing is left, or a request made no progress
-            previous_count = len(open_places)
-            await _read(connection, open_places, results, find, _request(open_places, partition_bytes, isolation), denied=denied)
-    return results | dict.fromkeys(open_places)  # Places that were never answered map to None.
-
-
-async def _read(
-    connection: Connection,
-    open_places: list[Place],
-    results: dict[Place, T | None],
-    find: Callable[[PartitionData, int], T | None],
-    request: FetchRequest,
     *,
+    budget: Budget | None = None,
+    limits: Sequence[int] = PARTITION_BYTES,
+) -> dict[Place, T | None]:
+    """Fetch the batches at each place, and return what `find` extracts from them. While that is None, fetch again.
+
+    `limits` has the size limits to try for each place. Once `budget` is spent, the remaining places are left out.
+    """
+    attempts = dict.fromkeys(places, 0)  # For each open place, how often it was requested in vain.
+    results: dict[Place, T | None] = {}
+    while attempts:
+        response_bytes = RESPONSE_BYTES if budget is None else budget.available()
+        if not response_bytes:
+            return results
+        asked = _one_of_each_partition(attempts)
+        sizes = {place: limits[min(attempts[place], len(limits) - 1)] for place in asked}
+        response = await connection.ask(_request(sizes, response_bytes, isolation), FetchResponse, version_max=FETCH_VERSION)
+        if budget is not None:
+            budget.spend(_size_of(response))
+        found, failed = _extract(response, dict(asked), find, denied)
+        results |= found
+        for place in asked:
+            attempts[place] += 1
+        for place in (*found, *failed):
+            del attempts[place]
+        if not found and not failed and set(sizes.values()) == {limits[-1]}:
+            break
+    return results | dict.fromkeys(attempts)  # Places that were never answered map to None.
+
+
+def _one_of_each_partition(places: Iterable[Place]) -> list[Place]:
+    """Return the first place of each partition. The others wait for a later request."""
+    offsets: dict[TopicPartition, int] = {}
+    for partition, offset in places:
+        offsets.setdefault(partition, offset)
+    return list(offsets.items())
+
+
+def _size_of(response: FetchResponse) -> int:
+    return sum(_PARTITION_OVERHEAD_BYTES + len(bytes_of(data)) for topic in response.responses for data in topic.partitions)
+
+
+def _extract(
+    response: FetchResponse,
+    offsets: Mapping[TopicPartition, int],
+    find: Callable[[PartitionData, int], T | None],
     denied: set[str] | None,
-) -> None:
-    """Send one request, store its results in `results`, and remove answered and failed places from `open_places`."""
-    offsets = {(topic.topic, entry.partition): entry.fetch_offset for topic in request.topics for entry in topic.partitions}
-    response = await connection.ask(request, FetchResponse, version_max=FETCH_VERSION)
+) -> tuple[dict[Place, T], list[Place]]:
+    """Return what `find` extracts at each place, and the places that have an error."""
+    found, failed = {}, []
     for topic in response.responses:
         if denied is not None:
             denied.discard(topic.topic)
@@ -88,20 +118,18 @@ async def _read(
             except KafkaError:  # a corrupt batch, or a codec that is not supported
                 value = None
             if value is not None:
-                results[place] = value
-            if value is not None or data.error_code != ErrorCode.NONE:
-                open_places.remove(place)
+                found[place] = value
+            elif data.error_code != ErrorCode.NONE:
+                failed.append(place)
+    return found, failed
 
 
-def _request(places: list[Place], partition_bytes: int, isolation: int) -> FetchRequest:
-    offsets: dict[TopicPartition, int] = {}
-    for partition, offset in places:
-        offsets.setdefault(partition, offset)  # the lowest offset of each partition; the others wait for a later request
+def _request(sizes: Mapping[Place, int], response_bytes: int, isolation: int) -> FetchRequest:
     topics: dict[str, list[FetchPartition]] = defaultdict(list)
-    for (topic, index), offset in offsets.items():
-        topics[topic].append(FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=partition_bytes))
+    for ((topic, index), offset), size in sizes.items():
+        topics[topic].append(FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=size))
     fetch_topics = [FetchTopic(topic=topic, partitions=partitions) for topic, partitions in topics.items()]
-    return FetchRequest(max_bytes=RESPONSE_BYTES, isolation_level=isolation, topics=fetch_topics)
+    return FetchRequest(max_bytes=response_bytes, isolation_level=isolation, topics=fetch_topics)
 
 
 def bytes_of(answer: PartitionData) -> bytes | bytearray | memoryview:

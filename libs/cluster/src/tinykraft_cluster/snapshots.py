@@ -9,8 +9,7 @@ A cluster that shows `__consumer_offsets` but no `__transaction_state` has no tr
 requested when a log has grown or has an open transaction, and a coordinator's transactions when its log has grown or one of them
 is open.
 
-The lag in seconds is the age of the first uncommitted record, which is fetched from the partition's leader. Estimating it from
-earlier log ends would save that request, but the first snapshot of a process would then have no estimate.
+The lag in seconds is the age of the first uncommitted record; `ages` finds it.
 """
 
 import asyncio
@@ -21,7 +20,6 @@ from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
-from itertools import chain
 from types import TracebackType
 from typing import Any, Self
 
@@ -29,12 +27,13 @@ from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from tinykraft_cluster import group_details, merging, queries
+from tinykraft_cluster.ages import Ages
 from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Address, Conversation, Newest, NoResponse, Query
 from tinykraft_cluster.merging import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Report
 from tinykraft_cluster.queries import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview, Reassignments
-from tinykraft_cluster.record_times import Place, record_times, some_of
+from tinykraft_cluster.record_times import Place
 from tinykraft_cluster.skips import Skips
 from tinykraft_cluster.transactions import NONE_OPEN, Opened, open_transactions
 from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Denial, Group, Partition, Quorum, TopicPartition
@@ -55,6 +54,9 @@ GUIDE_SECONDS = 0.25  # How long the broker that provides the metadata may take 
 RECENT_SECONDS = 3.0  # For this long after a snapshot, its responses may stand in for those of a slow broker.
 # Log start offsets and a healthy quorum seldom change. They are queried this often, and whenever the metadata has changed.
 SELDOM_SECONDS = 3.0
+# `Watch.pause_seconds` aims at this download rate, within these limits. A longer pause would hide a member's short visit.
+POLLING_BYTES_PER_SECOND = 6000
+PAUSE_SECONDS_MIN, PAUSE_SECONDS_MAX = 1.0, 4.0
 # A repeated snapshot fetches at most this many records from a broker, which bounds its cost. The others follow in later ones.
 _FETCHES_MAX = 50
 _SETTINGS_SECONDS = 30.0  # How often it is asked again whether a topic is compacted.
@@ -120,36 +122,42 @@ class Watch:
         self._reassignments: Newest[Reassignments] = Newest()
         # A second connection to the metadata source, because a query that is forwarded to the controller blocks its connection.
         self._quorum_source: Conversation | None = None
-        # The timestamps of records in ms, or None for those that cannot be read: the queries by leader, and all their results.
-        self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
-        self._timestamps: dict[Place, int | None] = {}
+        self._ages = Ages()
         self._skips = Skips()  # Finds the transaction markers and aborted records, which do not count as lag.
         # A broker asks the share coordinators for these offsets, which may block the connection. So they get their own.
         self._share_sources: dict[Address, Conversation] = {}
         self._share_offsets: dict[int, Newest[group_details.ShareOffsets]] = defaultdict(Newest)
         self._compaction: Newest[dict[str, bool | None]] = Newest()
         self._asked_compaction_at = -math.inf
-        self._unreadable_topics: set[str] = set()
         self._is_quorum_denied = False
         self._fetch_limit: int | None = None  # The first snapshot is complete, since it may be the only one.
         self._cache = IdentityCache()  # `of(f, *args)` is `f(*args)`, cached by the identity of the arguments.
         self._snapshot_at = -math.inf
+        self._snapshot_bytes = 0  # What the last snapshot downloaded, without records.
         # When the values that seldom change (SELDOM_SECONDS) were last queried too, and the metadata at that time.
         self._asked_all_at = -math.inf
         self._asked_all_of: Overview | None = None
+        self._is_polling = False  # The previous snapshot was at most a pause ago, so what it found to hang is not waited for.
         self._soft_timeout: float | None = None  # None means waiting until every query has ended.
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        running: tuple[Newest[Any], ...] = (self._quorum, self._reassignments, *self._reports.values(), *self._times.values())
-        for query in (*running, self._compaction, *self._share_offsets.values()):
+        running: tuple[Newest[Any], ...] = (self._quorum, self._reassignments, *self._reports.values())
+        for query in (*running, *self._ages.queries.values(), self._compaction, *self._share_offsets.values()):
             query.close()
         self._skips.close()
-        for conversation in (*self._conversations.values(), *self._share_sources.values(), self._quorum_source):
-            if conversation is not None:
-                conversation.close()
+        for conversation in self._all_conversations():
+            conversation.close()
+
+    def _all_conversations(self) -> list[Conversation]:
+        conversations = (*self._conversations.values(), *self._share_sources.values(), self._quorum_source)
+        return [conversation for conversation in conversations if conversation is not None]
+
+    def pause_seconds(self) -> float:
+        """Return how long to sleep before the next snapshot, so that polling causes little traffic. It is 1 to 4 seconds."""
+        return min(max(PAUSE_SECONDS_MIN, self._snapshot_bytes / POLLING_BYTES_PER_SECOND), PAUSE_SECONDS_MAX)
 
     async def snapshot(self) -> Cluster:
         """Return the present state of the cluster. Raises NoResponse if no broker responds.
@@ -159,8 +167,9 @@ class Watch:
         out.
         """
         # Without a recent snapshot the last responses are outdated, so wait for new ones.
-        is_recent = time.monotonic() - self._snapshot_at <= RECENT_SECONDS
-        self._soft_timeout = SOFT_TIMEOUT_SECONDS if is_recent else None
+        elapsed_seconds = time.monotonic() - self._snapshot_at
+        self._soft_timeout = SOFT_TIMEOUT_SECONDS if elapsed_seconds <= RECENT_SECONDS else None
+        self._is_polling = elapsed_seconds <= PAUSE_SECONDS_MAX + RECENT_SECONDS
         self._cache.evict_unused()  # Results from before the last snapshot hold outdated copies of every partition and group.
         metadata = await self.overview()
         reports = await self._ask_each(metadata)
@@ -168,16 +177,13 @@ class Watch:
             metadata = self._cache.of(merging.with_reassignments, metadata, self._reassignments.result)
         partitions = self._cache.of(merging.with_offsets, metadata, *reports)
         behind = self._cache.of(merging.next_records, partitions, *reports)  # by leader: where lagging groups read next
-        if any(report.stable is not None for report in reports):
-            scans = self._skips.ask(behind, partitions, lambda node_id: self._to(metadata.brokers[node_id]), self._fetch_limit)
-            await self._wait(scans)
-        skips = self._skips.known()
-        ages = await self._ages(metadata, partitions, behind, skips) if behind and self._with_seconds else NO_AGES
+        skips, ages = await self._read_records(metadata, partitions, behind, reports)
         groups = self._cache.of(merging.with_groups, partitions, ages, *reports)
         await self._wait(self._ask_share_offsets(metadata, reports) + self._ask_compaction(groups))
         if self._compaction.result and any(self._compaction.result.values()):
             groups = self._cache.of(merging.with_compaction, groups, self._compaction.result)
         self._snapshot_at, self._fetch_limit = time.monotonic(), _FETCHES_MAX
+        self._snapshot_bytes = sum(conversation.take_received_bytes() for conversation in self._all_conversations())
         responded = {report.node_id for report in reports}
         return Cluster(
             metadata.cluster_id,
@@ -196,13 +202,30 @@ class Watch:
                 for name, group in self._cache.of(merging.with_share_groups, partitions, *reports).items()
             },
             self._denials(metadata, reports),
-            self._failures(),
-            has_quorum=self._quorum.failure is None or not self._quorum.failure.unsupported,
+            self._failures(reports),
+            self._has_quorum(),
         )
 
-    def _failures(self) -> tuple[str, ...]:
-        failures = [(node_id, report.failure) for node_id, report in sorted(self._reports.items()) if report.failure]
-        return tuple(f"The query to broker {node_id} for its offsets and groups failed: {error}." for node_id, error in failures)
+    def _has_quorum(self) -> bool:
+        return self._quorum.failure is None or not self._quorum.failure.unsupported
+
+    def _failures(self, reports: list[Report]) -> tuple[str, ...]:
+        """Return a sentence for each failed query. Of a broker without a report, only that failure is named."""
+        failures = {
+            f"the offsets and groups of broker {node_id}": query.failure for node_id, query in sorted(self._reports.items())
+        }
+        for report in reports:
+            node_id = report.node_id
+            if report.groups_error is not None:
+                failures[f"the groups of broker {node_id}"] = NoResponse(f"it responds with {report.groups_error.name}")
+            failures[f"the share groups' offsets on broker {node_id}"] = self._share_offsets[node_id].take_failure()
+            failures[f"the transaction markers on broker {node_id}"] = self._skips.queries[node_id].take_failure()
+            failures[f"the timestamps of records on broker {node_id}"] = self._ages.queries[node_id].take_failure()
+        failures["the topics' settings"] = self._compaction.take_failure()
+        if self._has_quorum():  # With ZooKeeper there is no quorum, and only the controller lists the reassignments.
+            failures["the metadata quorum"] = self._quorum.failure
+            failures["the reassignments"] = self._reassignments.take_failure()
+        return tuple(f"The query for {what} failed: {error}." for what, error in failures.items() if error and not error.denied)
 
     def _has_all_groups(self, metadata: Overview, partitions: Mapping[TopicPartition, Partition], reports: list[Report]) -> bool:
         if (OFFSETS_TOPIC, 0) in partitions:
@@ -215,7 +238,7 @@ class Watch:
         groups = [group for report in reports for group in report.groups or ()]
         compacted = self._compaction.result or {}
         denials = {Denial("Describe", "group", group.group_id) for group in groups if group.is_denied}
-        denials |= {Denial("Read", "topic", topic) for topic in self._unreadable_topics if (topic, 0) in metadata.partitions}
+        denials |= {Denial("Read", "topic", topic) for topic in self._ages.unreadable_topics if (topic, 0) in metadata.partitions}
         denials |= {Denial("DescribeConfigs", "topic", topic) for topic in compacted if compacted[topic] is None}
         if self._is_quorum_denied:
             denials.add(Denial("Describe", "cluster"))
@@ -322,7 +345,7 @@ class Watch:
             tasks += self._reassignments.ask(partial(self._quorum_conversation().ask, queries.reassignments))
         else:
             self._reassignments.result = None
-        if self._soft_timeout is not None:
+        if self._is_polling:
             # Do not wait for the quorum, which nobody describes while there is no controller. The next snapshot uses the result.
             tasks = []
         # If this client does not see the internal topics, they may be hidden from it, and there may be transactions.
@@ -333,7 +356,7 @@ class Watch:
             query = _report(node_id, led, report_query.result, asks_all=asks_all, with_transactions=with_transactions)
             new_tasks = report_query.ask(partial(self._to(broker).ask, query))
             # A broker that is known to hang is queried again, but only a first snapshot waits for it.
-            if not report_query.hangs or self._soft_timeout is None:
+            if not report_query.hangs or not self._is_polling:
                 tasks += new_tasks
         await self._wait(tasks)
         results = [self._reports[node_id].result for node_id in sorted(metadata.brokers)]
@@ -359,33 +382,26 @@ class Watch:
         if tasks:
             await asyncio.wait(tasks, timeout=self._soft_timeout)
 
-    async def _ages(
+    async def _read_records(
         self,
         metadata: Overview,
         partitions: Mapping[TopicPartition, Partition],
         behind: dict[int, list[Place]],
-        skips: Mapping[Place, int],
-    ) -> dict[Place, float]:
-        """Return the age in seconds of the next record at each place. Known timestamps are not fetched again."""
-        # Map each place to that of its next readable record, which follows any skipped offsets. Leave it out if there is none.
-        after_skips = {(key, offset): (key, skips.get((key, offset), offset)) for key, offset in chain(*behind.values())}
-        records = {place: (key, start) for place, (key, start) in after_skips.items() if start < (partitions[key].log_end or 0)}
-        by_leader = {leader: [records[place] for place in places if place in records] for leader, places in behind.items()}
-        tasks = []
-        for leader, places in by_leader.items():
-            new_places = [place for place in places if place not in self._timestamps]
-            if new_places:
-                query = partial(record_times, places=some_of(new_places, self._fetch_limit), denied=self._unreadable_topics)
-                tasks += self._times[leader].ask(partial(self._to(metadata.brokers[leader]).ask, query))
-        await self._wait(tasks)
-        for newest in self._times.values():
-            self._timestamps |= newest.result or {}
-        self._timestamps = {  # Forget the timestamps that no group needs any more.
-            place: self._timestamps.get(place) for places in by_leader.values() for place in places if place in self._timestamps
-        }
-        now_ms = time.time() * 1000
-        times = {place: self._timestamps.get(record) for place, record in records.items()}
-        return {place: max(0.0, (now_ms - timestamp) / 1000) for place, timestamp in times.items() if timestamp is not None}
+        reports: list[Report],
+    ) -> tuple[dict[Place, int], dict[Place, float]]:
+        """Return the offset after the markers at each place that has some, and the age of the next record at each place."""
+
+        def to(node_id: int) -> Conversation:
+            return self._to(metadata.brokers[node_id])
+
+        if any(report.stable is not None for report in reports):
+            await self._wait(self._skips.ask(behind, partitions, to, self._fetch_limit))
+        skips = self._skips.known()
+        if not self._with_seconds:
+            return skips, NO_AGES
+        self._ages.update(behind, partitions, skips)
+        await self._wait(self._ages.ask(behind, to, self._fetch_limit))
+        return skips, self._ages.known() or NO_AGES  # The same object lets the cache reuse the groups.
 
 
 def _report(
@@ -411,20 +427,22 @@ def _report(
         return await open_transactions(connection, node_id) if logs else NONE_OPEN
 
     async def ask(connection: Connection) -> Report:
-        starts, ends, (names, groups) = await asyncio.gather(
+        starts, ends, (names, groups, groups_error) = await asyncio.gather(
             log_starts(connection),
             queries.offsets(connection, led, LATEST),
             _groups(connection, NO_NAMES if last is None else last.names),
         )
         # Query these after the ends: an older last stable offset would make every growing log seem to have an open transaction.
-        extras = await asyncio.gather(last_stable(connection, ends), opened(connection, ends)) if with_transactions else ()
-        return connection.cache.of(Report, node_id, starts, ends, names, groups, *extras)
+        stable, transactions = None, NONE_OPEN
+        if with_transactions:
+            stable, transactions = await asyncio.gather(last_stable(connection, ends), opened(connection, ends))
+        return connection.cache.of(Report, node_id, starts, ends, names, groups, stable, transactions, groups_error)
 
     return ask
 
 
-async def _groups(connection: Connection, expected: Names) -> tuple[Names, tuple[Coordinated, ...] | None]:
+async def _groups(connection: Connection, expected: Names) -> tuple[Names, tuple[Coordinated, ...] | None, ErrorCode | None]:
     try:
-        return await queries.groups(connection, expected)
-    except KafkaError:  # The broker is still loading its groups.
-        return NO_NAMES, None
+        return *await queries.groups(connection, expected), None
+    except KafkaError as error:  # Usually the broker is still loading its groups.
+        return NO_NAMES, None, error.code

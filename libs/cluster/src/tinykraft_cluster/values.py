@@ -118,7 +118,7 @@ class Position:
 
     - `committed`: the committed offset, or None before the first commit.
     - `member`, `host`: the member that the partition is assigned to, or None if it is unassigned.
-    - `seconds_behind`: the age of the first uncommitted record, or None if that record was not read.
+    - `seconds_behind`: the age of the first uncommitted record, or None if it is unknown. `ages` says how it is found.
     - `skipped`: the number of transaction markers and aborted records between the committed offset and that record. They do not
       count as lag.
     - `acknowledged`: for a share group, whose `committed` is its start offset, the finished records after that. They are no lag.
@@ -178,7 +178,7 @@ def total_lag(positions: Iterable[Position]) -> int | None:
 
 @dataclass(frozen=True)
 class Group:
-    """A consumer group or share group. `type` is `classic`, `consumer` (KIP-848) or `share` (KIP-932).
+    """A group that reads topics. `type` is `classic`, `consumer` (KIP-848), `share` (KIP-932) or `streams` (KIP-1071).
 
     - `coordinator`: the id of the broker that coordinates the group.
     - `positions`: one for each partition that is assigned, has a committed offset, or belongs to a subscribed topic.
@@ -239,7 +239,7 @@ class Cluster:
     - `brokers`: by node id, including those that are down.
     - `quorum`: None if the active controller could not be queried.
     - `partitions`: by topic name and partition index.
-    - `groups`, `share_groups`: the consumer groups of both protocols, and the share groups, by group id.
+    - `groups`, `share_groups`: the consumer groups and Streams groups, and the share groups, by group id.
     - `groups_complete`: False while a coordinator is loading or does not respond. Groups may then be missing.
     - `transactions`: the open transactions, by transactional id.
     - `transactions_complete`: False for the same reasons, and when a coordinator cannot list its transactions or has too many.
