@@ -75,6 +75,11 @@ def jars_of_release(version: str) -> list[Path]:
     return sorted(_downloaded(_cache() / f"tools-{version}", [("org.apache.kafka", "kafka-tools", version)]).glob("*.jar"))
 
 
+def broker_jars_of_release(version: str) -> list[Path]:
+    """The broker of another release of Kafka, downloaded on first use. Before 4.0, that includes ZooKeeper."""
+    return sorted(_downloaded(_cache() / f"broker-{version}", [("org.apache.kafka", "kafka_2.13", version)]).glob("*.jar"))
+
+
 def jars_of_testcontainers(artifact: str, version: str) -> list[Path]:
     """Testcontainers' Kafka module, Kafka's client and what they need, downloaded on first use."""
     wanted = [("org.testcontainers", artifact, version), ("org.apache.kafka", "kafka-clients", VERSION)]
