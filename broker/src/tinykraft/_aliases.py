@@ -2,6 +2,7 @@
 
 A row maps a "module" or a "module:name" to its new path. The keys "module:Class.member" and "module:function(parameter)" map to
 just the new name of that member or parameter. `tinykraft._retired` holds the names that have no successor.
+The field `is_peer` of `server.services.RequestContext` keeps its name only for released programs.
 """
 
 ALIASES = {
@@ -77,6 +78,7 @@ ALIASES = {
     "tinykraft.raft.questions": "tinykraft.raft.request_manager",
     "tinykraft.raft.questions:Questions": "tinykraft.raft.request_manager:RequestManager",
     "tinykraft.raft.request_manager:RequestManager.turn": "next_peer",
+    "tinykraft.raft.requests:QuorumRequestContext.is_peer": "mark_as_peer",
     "tinykraft.raft.wire:Wire.answer_of": "response_of",
     "tinykraft.replication.figures": "tinykraft.replication.metrics",
     "tinykraft.replication.figures:PartitionFigures": "tinykraft.replication.metrics:PartitionMetrics",

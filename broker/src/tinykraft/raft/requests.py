@@ -47,7 +47,7 @@ class QuorumRequestContext(Protocol):
     def respond(self, response: Response, /) -> None:
         """Send the response. This is called once for each request."""
 
-    def is_peer(self, node_id: int, /) -> None:
+    def mark_as_peer(self, node_id: int, /) -> None:
         """Note that the connection belongs to this node of the cluster."""
 
 
@@ -114,7 +114,7 @@ class Requests:
         asker = _asker(asked)
         # The sender is a cluster node if it is another voter, or fetches with a node id (not negative) other than ours.
         if asker in self.core.peers or (isinstance(asked, Fetch) and 0 <= asker != self.core.node_id):
-            context.is_peer(asker)
+            context.mark_as_peer(asker)
         self._tokens += 1
         token = self._tokens
         self._asked[token] = request, context

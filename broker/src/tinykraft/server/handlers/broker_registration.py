@@ -6,6 +6,6 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 
 def handle(request: BrokerRegistrationRequest, context: RequestContext, broker: NodeServices) -> Deferred:
-    context.is_peer(request.broker_id)  # Marks the connection as that broker's, so that losing it alerts the failure detector.
+    context.mark_as_peer(request.broker_id)
     broker.local_controller.submit(request, context.api_version, context.respond)  # Refused unless this controller is active.
     return DEFERRED  # The response is sent later, through `context.respond`.
