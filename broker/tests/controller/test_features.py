@@ -10,7 +10,7 @@ import pytest
 from tinykraft.controller.brokers import activation_records, fence, heartbeat, register, register_controller, unregister
 from tinykraft.controller.configs import alter_configs
 from tinykraft.controller.directories import assign_replicas
-from tinykraft.controller.features import ALL_FAILED, update_features
+from tinykraft.controller.features import UPDATE_FAILED_PREFIX, update_features
 from tinykraft.controller.topics import create_topics
 from tinykraft.metadata.features import NEWEST_LEVELS, why_no_transactions
 from tinykraft.metadata.image import BROKER_RESOURCE, NO_LEADER, PartitionImage
@@ -97,8 +97,8 @@ def change(cluster: Cluster, kind: int, levels: Mapping[str, int], *, validate_o
         assert [(result.feature, result.error_code) for result in response.results] == [(name, 0) for name in levels]
         return None
     assert (response.error_code, response.results, cluster.records) == (ErrorCode.INVALID_UPDATE_VERSION, [], [])
-    assert response.error_message.startswith(ALL_FAILED)
-    return str(response.error_message).removeprefix(ALL_FAILED)
+    assert response.error_message.startswith(UPDATE_FAILED_PREFIX)
+    return str(response.error_message).removeprefix(UPDATE_FAILED_PREFIX)
 
 
 def test_level_can_be_raised_only_when_all_brokers_and_voters_support_it() -> None:

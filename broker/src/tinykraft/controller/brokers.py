@@ -38,7 +38,7 @@ from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerR
 from tinykraft.config import BrokerConfig
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import changes_with, changes_without, leads_any
-from tinykraft.controller.features import finalized_levels, level_records, one_minimum, room_for_older_voter
+from tinykraft.controller.features import elr_safety_records, features_to_disable_for_voter, finalized_levels, level_records
 from tinykraft.core import Result
 from tinykraft.metadata.features import NEWEST_LEVELS, metadata_version
 from tinykraft.metadata.image import RESERVED_DIRECTORIES, BrokerImage, MetadataImage
@@ -73,7 +73,7 @@ def activation_records(
     if not image.features:
         records += [*level_records(levels), *users]
     if ELR_FEATURE in (image.features or levels):
-        records += one_minimum(image, config)
+        records += elr_safety_records(image, config)
     return records
 
 
@@ -91,8 +91,8 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     if known is not None and not same_incarnation and context.sessions.is_valid(known.broker_id, known.epoch, context.now_ms):
         # Either the old incarnation has just died, or two brokers share an id. Its session expires only in the first case.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
-    lowered = room_for_older_voter(request, context)  # Features to turn off because this voter's release lacks them.
-    refusal = _refusal_to_register(request, {**finalized_levels(context), **lowered}, context)
+    disabled_features = features_to_disable_for_voter(request, context)
+    refusal = _refusal_to_register(request, {**finalized_levels(context), **disabled_features}, context)
     if refusal is not ErrorCode.NONE:
         return Result(BrokerRegistrationResponse(error_code=refusal))
     has_moved = known is not None and not same_incarnation and _has_moved(known, request)
@@ -102,9 +102,9 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     if has_moved and context.sessions.awaits_any(context.image, request.broker_id, context.now_ms - FIRST_HEARTBEAT_MS):
         # Other brokers would be fenced below, before this new controller has had time to get their heartbeats.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.BROKER_NOT_AVAILABLE))
-    for name, level in lowered.items():
+    for name, level in disabled_features.items():
         log.warning("this new cluster goes back to %s %d: voter %d has an older release", name, level, request.broker_id)
-    records = level_records(lowered)
+    records = level_records(disabled_features)
     if not same_incarnation:
         clean = known is None or request.previous_broker_epoch == known.epoch
         records += changes_without(context, request.broker_id, unclean_shutdown=not clean)  # Removes it from the ISRs.

@@ -39,13 +39,19 @@ from tinykraft.metadata.releases import CHANGED_RECORDS, FEATURES, KRAFT_FEATURE
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 log = logging.getLogger("tinykraft.controller")
-ALL_FAILED = "The update failed for all features since the following feature had an error: "
+UPDATE_FAILED_PREFIX = "The update failed for all features since the following feature had an error: "
 # Reasons are cut to this length, because they repeat the feature's name, which alone can fill an error message.
 REASON_LENGTH_MAX = 1000
-# The explanation for INVALID_REQUEST, with which an older controller rejects a forwarded request that it does not know.
-TOO_OLD = "the release of the active controller cannot change feature levels: restart every node on this release first"
-# The features that an older release may lack, and the internal topic that exists once a client has used them.
-STORED_IN = {TRANSACTION_FEATURE: TRANSACTION_STATE, GROUP_FEATURE: CONSUMER_OFFSETS, SHARE_FEATURE: SHARE_GROUP_STATE}
+# An older controller rejects a forwarded request that it does not know with INVALID_REQUEST.
+CONTROLLER_TOO_OLD_MESSAGE = (
+    "the release of the active controller cannot change feature levels: restart every node on this release first"
+)
+# An older release may lack these features. The internal topic of each exists only once a client has used it.
+STATE_TOPIC_BY_FEATURE = {
+    TRANSACTION_FEATURE: TRANSACTION_STATE,
+    GROUP_FEATURE: CONSUMER_OFFSETS,
+    SHARE_FEATURE: SHARE_GROUP_STATE,
+}
 
 
 def level_records(levels: Mapping[str, int]) -> list[Record]:
@@ -59,7 +65,7 @@ def finalized_levels(context: DecisionContext) -> dict[str, int]:
     return {**context.image.features, KRAFT_FEATURE: int(context.has_dynamic_quorum)}
 
 
-def one_minimum(image: MetadataImage, config: BrokerConfig) -> list[Record]:
+def elr_safety_records(image: MetadataImage, config: BrokerConfig) -> list[Record]:
     """Return records that set a cluster-wide min.insync.replicas if there is none, and remove per-broker values.
 
     Eligible leader replicas (ELR, KIP-966) are safe only if all nodes use one value (Kafka's ``maybeGenerateElrSafetyRecords``).
@@ -76,7 +82,7 @@ def one_minimum(image: MetadataImage, config: BrokerConfig) -> list[Record]:
     ]
 
 
-def room_for_older_voter(request: BrokerRegistrationRequest, context: DecisionContext) -> dict[str, int]:
+def features_to_disable_for_voter(request: BrokerRegistrationRequest, context: DecisionContext) -> dict[str, int]:
     """Return the features to turn off (level 0) so that a voter running an older release can join a new cluster.
 
     The first controller chose the levels before it knew the other voters. A feature that may already be in use stays on.
@@ -85,7 +91,7 @@ def room_for_older_voter(request: BrokerRegistrationRequest, context: DecisionCo
     if node_id not in context.voter_ids or node_id in image.brokers or node_id in image.controllers:
         return {}
     lacking = image.features.keys() - {feature.name for feature in request.features}
-    return {name: 0 for name, topic in STORED_IN.items() if name in lacking and topic not in image.topics}
+    return {name: 0 for name, topic in STATE_TOPIC_BY_FEATURE.items() if name in lacking and topic not in image.topics}
 
 
 def update_features(request: UpdateFeaturesRequest, context: DecisionContext) -> Result[Record, UpdateFeaturesResponse]:
@@ -97,7 +103,8 @@ def update_features(request: UpdateFeaturesRequest, context: DecisionContext) ->
         if (reason := _refusal(update, after, context)) is not None:
             reason = reason[:REASON_LENGTH_MAX]
             log.warning("rejected a change of feature levels: %s", reason)
-            return Result(UpdateFeaturesResponse(error_code=ErrorCode.INVALID_UPDATE_VERSION, error_message=ALL_FAILED + reason))
+            message = UPDATE_FAILED_PREFIX + reason
+            return Result(UpdateFeaturesResponse(error_code=ErrorCode.INVALID_UPDATE_VERSION, error_message=message))
     results = [UpdatableFeatureResult(feature=update.feature, error_message=None) for update in request.feature_updates]
     response = UpdateFeaturesResponse(error_message=None, results=results)
     if request.validate_only:
@@ -105,8 +112,8 @@ def update_features(request: UpdateFeaturesRequest, context: DecisionContext) ->
     for name, level in levels.items():
         if level != (before := finalized_levels(context).get(name, 0)):
             log.info("changing %s from %d to %d", name, before, level)
-    minimum = one_minimum(context.image, context.config) if levels.get(ELR_FEATURE) else []
-    return Result(response, [*minimum, *level_records(levels)])
+    config_records = elr_safety_records(context.image, context.config) if levels.get(ELR_FEATURE) else []
+    return Result(response, [*config_records, *level_records(levels)])
 
 
 def raises_kraft_version(request: UpdateFeaturesRequest, response: UpdateFeaturesResponse) -> bool:
@@ -116,7 +123,7 @@ def raises_kraft_version(request: UpdateFeaturesRequest, response: UpdateFeature
 
 
 def refuse_update(request: UpdateFeaturesRequest, error: KafkaError) -> UpdateFeaturesResponse:
-    message = TOO_OLD if error.code is ErrorCode.INVALID_REQUEST else error.message
+    message = CONTROLLER_TOO_OLD_MESSAGE if error.code is ErrorCode.INVALID_REQUEST else error.message
     return UpdateFeaturesResponse(error_code=error.code, error_message=message)
 
 
