@@ -99,7 +99,7 @@ def article_create(
         scope = audiences.scope(audience_of(by))
         _require_writable_board(board_id, by, scope)
         polls.require_allowed(None, poll)
-        limits.count(by, "posts")  # The rate limit.
+        limits.enforce_rate_limit(by, "posts")
         article = Article.objects.create(
             id=article_id, board_id=board_id, writer_id=by.id, created_at=time, modified_at=time, poll=poll, **texts, **attributes
         )

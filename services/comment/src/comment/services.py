@@ -51,7 +51,7 @@ def comment_create(
         time = now()
         parent = _parent(article_id, parent_id) if parent_id is not None else None
         if by is not None:
-            limits.count(by, "comments")
+            limits.enforce_rate_limit(by, "comments")
         comment = Comment.objects.create(
             id=comment_id,
             article_id=article_id,

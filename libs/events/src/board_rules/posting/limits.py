@@ -26,28 +26,29 @@ RETRY_AFTER = OpenApiParameter(
 )
 
 
-def count(caller: Caller, kind: Literal["posts", "comments"]) -> None:
-    """Record a new post or comment of the caller. Raises Throttled if that exceeds a limit.
+def enforce_rate_limit(caller: Caller, kind: Literal["posts", "comments"]) -> None:
+    """Raise Throttled if a new post or comment of the caller would exceed a limit, and otherwise count it.
 
     Call this in the transaction that creates it. A rollback then undoes the count, and the row lock serializes the caller's
     requests.
     """
     configured = rates.configured()
     usual_rates, new_account_rates = configured[kind], configured[f"new-{kind}"]
-    # the operator's tokens are not limited
+    # Staff and the operator's tokens have no limits.
     if caller.is_staff or not caller.is_limited or not (usual_rates or new_account_rates):
         return
     recent, _ = RecentPosts.objects.select_for_update().get_or_create(user_id=caller.id)
     now = time()
     # Times in the future are dropped, so that a clock that was set back does not block anybody for long.
     times = [posted_at for posted_at in recent.times if now - rates.WINDOW_MAX.total_seconds() < posted_at <= now]
-    new_until = (made_at(caller.id) + rates.NEW_FOR).timestamp()  # The snowflake id has the account's creation time.
-    free_at = max(now, _next_allowed_at(new_account_rates, times))  # the earliest time at which posting is allowed
-    if free_at >= new_until:  # By then the account is no longer new, so the usual rates apply.
-        free_at = max(now, new_until, _next_allowed_at(usual_rates, times))
-    if free_at > now:
+    account_created_at = made_at(caller.id)  # A snowflake id contains the time of its creation.
+    new_until = (account_created_at + rates.NEW_ACCOUNT_AGE).timestamp()
+    allowed_at = max(now, _next_allowed_at(new_account_rates, times))
+    if allowed_at >= new_until:  # By then the account is no longer new, so the usual rates apply.
+        allowed_at = max(now, new_until, _next_allowed_at(usual_rates, times))
+    if allowed_at > now:
         who = "a new account" if now < new_until else "an account"
-        raise Throttled(math.ceil(free_at - now), f"Too many {kind} for {who}.", CODE)
+        raise Throttled(math.ceil(allowed_at - now), f"Too many {kind} for {who}.", CODE)
     recent.times = [*times, now][-rates.COUNT_MAX :]
     recent.save(update_fields=["times"])
 

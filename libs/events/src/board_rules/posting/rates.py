@@ -13,7 +13,7 @@ VARIABLE = "BOARD_POSTING_LIMITS"
 # `6/10m,15/1d` allows 6 in any 10 minutes, and 15 in any day. A name that the variable does not set keeps its default.
 DEFAULTS = "new-posts=6/10m,15/1d new-comments=30/10m,200/1d posts=15/10m,100/1d comments=60/10m,600/1d"
 OFF = "off"
-NEW_FOR = timedelta(days=1)  # The limits with the prefix `new-` apply while an account is younger than this.
+NEW_ACCOUNT_AGE = timedelta(days=1)  # The limits with the prefix `new-` apply while an account is younger than this.
 WINDOW_MAX = timedelta(days=1)
 COUNT_MAX = 10_000
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
