@@ -153,7 +153,7 @@ def test_a_lost_like_a_lost_article_and_a_change_without_its_event_are_found(boa
     ):
         found = differences(board)
     assert f"article {unliked}, like of user {user_id}: expected True, found False" in found
-    assert f"read-view shows article {lost}, which its origin has not" in found
+    assert f"read-view shows article {lost}, which its owning service lacks" in found
     assert f"log, article {edited}, version: expected 2, found 1" in found
     assert f"read-view, article {edited}, title: expected 'silent'" in found
 

@@ -28,6 +28,8 @@ ALIASES = {
     "board_cli.commands.status:PROBE_TIMEOUT_SECONDS": "board_cli.supervisor.health:PROBE_TIMEOUT_SECONDS",
     "board_cli.commands.status:PROXY": "board_cli.supervisor.health:PROXY",
     "board_cli.commands.status:REFUSES_VISITORS": "board_cli._retired:REFUSES_VISITORS",
+    "board_cli.commands.verify:Findings.__init__(origins)": "owners",
+    "board_cli.commands.verify:Findings.origins": "owners",
     "board_cli.compose.generator:ROLES_FILE": "board_cli._retired:ROLES_FILE",
     "board_cli.compose.generator:write": "board_cli.compose.listings:update",
     "board_cli.deployment.containers:is_inside": "board_cli._retired:is_inside",
@@ -110,7 +112,13 @@ ALIASES = {
     "board_cli.upkeep.republishing:SILENCE_SECONDS": "board_cli._retired:SILENCE_SECONDS",
     "board_cli.upkeep.uploads:bucket_of": "board_cli._retired:bucket_of",
     "board_cli.verify._catching_up": "board_cli.verify.catching_up",
+    "board_cli.verify.compare:compare_ledger(origins)": "owners",
+    "board_cli.verify.compare:compare_views(origins)": "owners",
     "board_cli.verify.log_view:VIEW_TYPES": "board_cli._retired:VIEW_TYPES",
+    "board_cli.verify.search_index:compare_search(origins)": "owners",
+    "board_cli.verify.sources": "board_cli.verify.owners",
+    "board_cli.verify.sources:SourceData": "board_cli.verify.owners:OwnerData",
+    "board_cli.verify:SourceData": "board_cli.verify.owners:OwnerData",
 }
 # Released variables that may still be set, and have no effect (ADR 0148).
 IGNORED_VARIABLES = ("BOARD_COMMANDS_TOKEN_FILE",)

@@ -51,7 +51,7 @@ ALIASES = {  # Former path -> current path, as "module" or "module:name". `insta
     "demo.supervisor": "board_cli.supervisor.supervisor",
     "demo.terminal": "board_cli.terminal",
     "demo.verification": "board_cli.verify",
-    "demo.verification.origins": "board_cli.verify.sources",
+    "demo.verification.origins": "board_cli.verify.owners",
     # Names that have changed inside a module.
     "demo.address:remember": "board_cli.deployment.address:store",
     "demo.address:remembered": "board_cli.deployment.address:stored",
@@ -74,10 +74,10 @@ ALIASES = {  # Former path -> current path, as "module" or "module:name". `insta
     "demo.seeding:live": "board_cli.sample.history:generate",
     "demo.seeding.life:Life": "board_cli.sample.history:History",
     "demo.seeding.life:live": "board_cli.sample.history:generate",
-    "demo.verification:Origins": "board_cli.verify.sources:SourceData",
+    "demo.verification:Origins": "board_cli.verify.owners:OwnerData",
     "demo.verification.compare:TEXTS_KEPT": "board_cli.verify.compare:TEXTS_CACHED",
     "demo.verification.notifications:KEPT": "board_cli.verify.notifications:RETENTION",
-    "demo.verification.origins:Origins": "board_cli.verify.sources:SourceData",
+    "demo.verification.origins:Origins": "board_cli.verify.owners:OwnerData",
     # Methods and attributes. The key names the class where it is today.
     "board_cli.commands.load:Worker.figures": "metrics",
     "board_cli.drills.view:ClusterView.look": "snapshot",

@@ -14,7 +14,7 @@ from board_cli.commands import verify
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.terminal import Terminal
-from board_cli.verify import Differences, LogView, SourceData
+from board_cli.verify import Differences, LogView, OwnerData
 from board_cli.verify.delays import Delayed
 from board_cli.verify.log_view import UnreadableLog
 
@@ -39,7 +39,7 @@ def passes(monkeypatch: pytest.MonkeyPatch) -> Callable[..., verify.Findings]:
             if isinstance(result, Exception):
                 raise result
             events, count, *complete = result
-            return verify.Findings(Differences(["differs"] * count), SourceData(), LogView(events=events), 0, *complete)
+            return verify.Findings(Differences(["differs"] * count), OwnerData(), LogView(events=events), 0, *complete)
 
         monkeypatch.setattr(verify, "_compare", compare)
         return verify._compare_when_quiet(Layout(Path("/data")), Terminal(), timeout)
@@ -92,7 +92,7 @@ def test_timeout_applies_while_the_log_keeps_growing(passes: Callable[..., verif
 
 
 def test_number_of_printed_differences_is_limited(capsys: pytest.CaptureFixture[str]) -> None:
-    findings = verify.Findings(Differences([f"fact {n}" for n in range(70)], 100), SourceData(), LogView(unreadable=2), 3)
+    findings = verify.Findings(Differences([f"fact {n}" for n in range(70)], 100), OwnerData(), LogView(unreadable=2), 3)
     verify._print(Terminal(), findings)
     out = capsys.readouterr().out
     assert "  differs: fact 49\n" in out
@@ -100,7 +100,7 @@ def test_number_of_printed_differences_is_limited(capsys: pytest.CaptureFixture[
     assert "and 20 more" in out
     assert "2 of the events cannot be read" in out
     assert out.endswith("70 differences\n")
-    verify._print(Terminal(), verify.Findings(Differences(), SourceData(), LogView(), 0))
+    verify._print(Terminal(), verify.Findings(Differences(), OwnerData(), LogView(), 0))
     assert capsys.readouterr().out.endswith("no difference\n")
 
 
@@ -124,7 +124,7 @@ def test_incomplete_log_ends_the_command_only_if_a_service_confirms_a_fault(tmp_
 
 @pytest.mark.parametrize("is_growing", [False, True])
 def test_differences_on_a_growing_log_get_no_advice_to_rebuild(is_growing: bool, capsys) -> None:
-    findings = verify.Findings(Differences(["popular, list of 7d"]), SourceData(), LogView(), 0, is_log_growing=is_growing)
+    findings = verify.Findings(Differences(["popular, list of 7d"]), OwnerData(), LogView(), 0, is_log_growing=is_growing)
     verify._print(Terminal(), findings)
     output = capsys.readouterr().out
     assert ("writing continues" in output, "rebuild" in output) == (is_growing, not is_growing)

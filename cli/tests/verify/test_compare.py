@@ -1,12 +1,12 @@
 """Tests of the comparisons of `board verify` against fake services: each planted difference is reported, and nothing else.
 
-The command compares the "origin" (the services that own articles, likes and comments) with the Kafka log, with the read models of
+The command compares the services that own articles, likes and comments with the Kafka log, with the read models of
 the services read-view and popular, and with the ledger. The ledger is the load generator's list of writes: an `Entry` is an
 operation and an article id, and is `certain` if it was acknowledged.
 
 `FakeBoard` starts consistent, with articles 1 to 3; article 3 has likes of users 7 and 8, and comment 90. `articles`, `likes` and
-`comments` are the origin's data. `views` and `view_lists` are read-view's, `source` says whether read-view answers from its own
-"projection", and `decisions` are the staff's moderation actions.
+`comments` are the owning services' data. `views` and `view_lists` are read-view's, `source` says whether read-view answers from
+its own "projection", and `decisions` are the staff's moderation actions.
 """
 
 from collections.abc import Callable
@@ -14,7 +14,7 @@ from collections.abc import Callable
 import pytest
 from board_cli.sample.ledger import Entry
 from board_cli.terminal import Terminal
-from board_cli.verify import Differences, SourceData, compare_ledger, compare_popular, compare_views
+from board_cli.verify import Differences, OwnerData, compare_ledger, compare_popular, compare_views
 
 from .fake_services import FakeBoard, article
 
@@ -37,9 +37,9 @@ def differences_of(board: FakeBoard, ledger: list[Entry], change: Callable[[], o
     change()
     found = Differences()
     with Terminal().progress() as progress:
-        sources = SourceData.read(board, log, ledger, progress)
-        compare_ledger(board, ledger, sources, found, progress)
-        compare_views(board, sources, log, found, progress)
+        owners = OwnerData.read(board, log, ledger, progress)
+        compare_ledger(board, ledger, owners, found, progress)
+        compare_views(board, owners, log, found, progress)
         compare_popular(board, log, found)
     assert found.checks > 20
     return found.texts
@@ -111,8 +111,8 @@ PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
     ("popular emptied", lambda b: b.popular[0].update(is_emptied=True), "article 3, is_emptied: expected False"),
     ("period count", lambda b: b.periods["30d"][0].update(comment_count=4), "30d, article 3, comment_count: expected 1"),
     ("popular empty", lambda b: b.popular.clear(), "expected [('3', 13)], found []"),
-    ("lost article", lambda b: b.articles.pop("1"), "article 1 has at least version 1 at its origin"),
-    ("lost article, shown", lambda b: b.articles.pop("1"), "read-view shows article 1, which its origin has not"),
+    ("lost article", lambda b: b.articles.pop("1"), "article 1 has at least version 1 in its owning service"),
+    ("lost article, shown", lambda b: b.articles.pop("1"), "read-view shows article 1, which its owning service lacks"),
     ("lost like", lambda b: b.likes["3"].discard("7"), "article 3, like of user 7: expected True, found False"),
     ("late unlike", lambda b: b.likes["3"].add("9"), "article 3, like of user 9: expected False, found True"),
     ("lost comment", lambda b: b.comments.pop("90"), "article 3, comment 90: expected True, found False"),
@@ -121,7 +121,11 @@ PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
         lambda b: b.comments.update({"91": {"article_id": "3"}}),
         "article 3, comment 91: expected False, found True",
     ),
-    ("article back", lambda b: b.articles.update({"4": article("4")}), "article 4 was deleted, origin still has it"),
+    (
+        "article back",
+        lambda b: b.articles.update({"4": article("4")}),
+        "article 4 was deleted, but its owning service still has it",
+    ),
     ("event lost", lambda b: b.articles["2"].update(version=2), "log, article 2, version: expected 2, found 1"),
     ("like event lost", lambda b: b.likes.update({"2": {"7"}}), "log, article 2, like_count: expected 1, found 0"),
     (
@@ -153,7 +157,7 @@ def test_articles_are_requested_in_batches() -> None:
 
 def test_acknowledged_update_that_the_service_lacks_is_reported() -> None:
     texts = differences_of(FakeBoard(), [Entry("create", "1", version=1), Entry("update", "1", version=2)])
-    assert texts == ["article 1 has at least version 2 at its origin: expected True, found False"]
+    assert texts == ["article 1 has at least version 2 in its owning service: expected True, found False"]
 
 
 def test_write_without_a_response_may_have_either_outcome() -> None:

@@ -37,7 +37,7 @@ from board_cli.upkeep import republishing, uploads
 from board_cli.verify import (
     Differences,
     LogView,
-    SourceData,
+    OwnerData,
     compare_ledger,
     compare_popular,
     compare_search,
@@ -62,7 +62,7 @@ class Findings:
     """The result of one comparison pass. `complete` is whether read-view's projection was still complete at its end."""
 
     differences: Differences
-    origins: SourceData  # The data of the owning services.
+    owners: OwnerData
     log: LogView
     promises: int
     complete: bool = True
@@ -160,14 +160,14 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
         progress.update(task, description="waiting for read-view and search")
         wait_for_projections(board, time.monotonic() + timeout_seconds)
         progress.remove_task(task)
-        sources = SourceData.read(board, log, ledger, progress)
-        compare_ledger(board, promises, sources, differences, progress)
-        compare_views(board, sources, log, differences, progress)
+        owners = OwnerData.read(board, log, ledger, progress)
+        compare_ledger(board, promises, owners, differences, progress)
+        compare_views(board, owners, log, differences, progress)
         compare_popular(board, log, differences)
-        compare_search(board, sources, differences, progress)
+        compare_search(board, owners, differences, progress)
         _compare_notifications(layout, log, differences, progress, timeout_seconds)
         is_log_growing = has_grown(positions, known_positions(layout.bootstrap_servers))
-        return Findings(differences, sources, log, len(ledger), is_read_view_complete(board), is_log_growing)
+        return Findings(differences, owners, log, len(ledger), is_read_view_complete(board), is_log_growing)
 
 
 def _read_intact_log(layout: Layout, show: Callable[[int], object]) -> LogView:
@@ -212,9 +212,9 @@ def _compare_notifications(
 
 
 def _print(terminal: Terminal, findings: Findings) -> None:
-    sources, texts = findings.origins, findings.differences.texts
+    owners, texts = findings.owners, findings.differences.texts
     terminal.say(
-        f"compared {len(sources.articles)} articles ({len(sources.deleted)} deleted ones), {findings.differences.checks} facts, "
+        f"compared {len(owners.articles)} articles ({len(owners.deleted)} deleted ones), {findings.differences.checks} facts, "
         f"{findings.promises} promises of the ledger, {findings.log.events} events of the log"
     )
     if findings.log.unreadable:

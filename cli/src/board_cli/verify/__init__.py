@@ -6,13 +6,13 @@ the formula in `popular.scoring`, which is a rule that users change (ADR 0157).
 
 from board_cli.verify.compare import Differences, compare_ledger, compare_popular, compare_views
 from board_cli.verify.log_view import LogView, read_log
+from board_cli.verify.owners import OwnerData
 from board_cli.verify.search_index import compare_search
-from board_cli.verify.sources import SourceData
 
 __all__ = [
     "Differences",
     "LogView",
-    "SourceData",
+    "OwnerData",
     "compare_ledger",
     "compare_popular",
     "compare_search",

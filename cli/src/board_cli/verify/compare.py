@@ -1,11 +1,10 @@
 """The comparisons of `board verify`: ledger, read-view and popular lists against the owning services and the event log.
 
-The ledger is the load generator's record of its writes. read-view and popular are services with projections of the events.
-`origins` is the data of the owning services (article and comment), and `Board` is the REST client.
-read-view's header X-Source says whether a response came from its projection or from the owning service.
+The ledger is the load generator's record of its writes. The owning services, article and comment, have the original data, and
+read-view and popular have projections of their events. `Board` is the REST client for all of them.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from itertools import takewhile
@@ -17,8 +16,8 @@ from board_cli.sample.ledger import Entry
 from board_cli.verify import excerpts
 from board_cli.verify.delays import EVICTED, Delayed
 from board_cli.verify.log_view import ZONE, LogArticle, LogView
+from board_cli.verify.owners import OwnerData
 from board_cli.verify.removals import Removals
-from board_cli.verify.sources import SourceData
 
 POPULAR_SIZE = 10
 POPULAR_DAYS = 7
@@ -45,7 +44,7 @@ class Differences:
 
 
 def compare_ledger(
-    board: Board, ledger: Iterable[Entry], origins: SourceData, differences: Differences, progress: Progress
+    board: Board, ledger: Iterable[Entry], owners: OwnerData, differences: Differences, progress: Progress
 ) -> None:
     """Check that the owning services have every acknowledged write that staff have not removed.
 
@@ -60,13 +59,13 @@ def compare_ledger(
             last_writes[subject] = entry
         else:
             uncertain_subjects.add(subject)
-    maybe_deleted_ids = {article_id for kind, article_id, *_ in uncertain_subjects if kind == "article"} | origins.deleted
+    maybe_deleted_ids = {article_id for kind, article_id, *_ in uncertain_subjects if kind == "article"} | owners.deleted
     removals = Removals.read(board) if last_writes else Removals()
     for subject, entry in progress.track(list(last_writes.items()), description="checking the ledger"):
         doubtful = subject in uncertain_subjects
         if removals.cover(entry) or (doubtful and entry.operation not in ("create", "update")):
             continue  # Staff or an unanswered write may have undone it. An article's version can still be checked: it only grows.
-        _check_write(board, entry, origins, differences, doubtful=doubtful, article_gone=entry.article_id in maybe_deleted_ids)
+        _check_write(board, entry, owners, differences, doubtful=doubtful, article_gone=entry.article_id in maybe_deleted_ids)
 
 
 def _subject(entry: Entry) -> tuple[str, ...]:
@@ -78,63 +77,89 @@ def _subject(entry: Entry) -> tuple[str, ...]:
 
 
 def _check_write(
-    board: Board, entry: Entry, origins: SourceData, differences: Differences, *, doubtful: bool, article_gone: bool
+    board: Board, entry: Entry, owners: OwnerData, differences: Differences, *, doubtful: bool, article_gone: bool
 ) -> None:
     """Check that the last acknowledged write of an article, like or comment is in effect. `doubtful`: another was unanswered."""
     article_id, name = entry.article_id, f"article {entry.article_id}"
     if entry.operation == "delete":
-        has_text = article_id in origins.articles and not is_emptied(origins.articles[article_id])
-        differences.expect(f"{name} was deleted, origin still has it", False, has_text)
+        has_text = article_id in owners.articles and not is_emptied(owners.articles[article_id])
+        differences.expect(f"{name} was deleted, but its owning service still has it", False, has_text)
     elif entry.operation in ("create", "update"):
-        if article_id in origins.hidden or (doubtful and article_id in origins.deleted):
+        if article_id in owners.hidden or (doubtful and article_id in owners.deleted):
             return
-        version = int(origins.articles.get(article_id, {}).get("version", 0))
-        differences.expect(f"{name} has at least version {entry.version} at its origin", True, version >= entry.version)
+        version = int(owners.articles.get(article_id, {}).get("version", 0))
+        differences.expect(f"{name} has at least version {entry.version} in its owning service", True, version >= entry.version)
     elif entry.operation in ("like", "unlike") and not article_gone:
         response = board.find("article", f"articles/{article_id}/likes/me", by=entry.user_id)
         liked = bool(response and response.json()["liked"])
         differences.expect(f"{name}, like of user {entry.user_id}", entry.operation == "like", liked)
-    elif entry.operation in ("comment", "uncomment") and article_id not in origins.deleted:
+    elif entry.operation in ("comment", "uncomment") and article_id not in owners.deleted:
         response = board.find("comment", f"comments/{entry.comment_id}")
         present = bool(response and not response.json().get("deleted", False))
         differences.expect(f"{name}, comment {entry.comment_id}", entry.operation == "comment", present)
 
 
-def compare_views(board: Board, origins: SourceData, log: LogView, differences: Differences, progress: Progress) -> None:
+def compare_views(board: Board, owners: OwnerData, log: LogView, differences: Differences, progress: Progress) -> None:
     """Check that read-view's projection and the newest counts in the log equal the data of the owning services."""
-    task = progress.add_task("comparing the views", total=len(origins.articles))
     # Compare the lists first: a request by id makes read-view fetch a missing article, which would hide the gap.
-    unlisted_ids = dict.fromkeys(origins.articles)
-    for board_id, article_ids in origins.boards.items():
+    unlisted_ids = _compare_lists(board, owners, differences, progress)
+    _check_unlisted_are_projected(board, unlisted_ids, differences)
+    _compare_contents(board, owners, differences)
+    _check_deleted_are_gone(board, owners, differences)
+    _compare_log(owners, log, differences)
+
+
+def _compare_lists(board: Board, owners: OwnerData, differences: Differences, progress: Progress) -> list[str]:
+    """Compare each board's lists and their items. Return the ids of the articles that no list has shown."""
+    task = progress.add_task("comparing the views", total=len(owners.articles))
+    unlisted_ids = dict.fromkeys(owners.articles)
+    for board_id, article_ids in owners.boards.items():
+        name = f"read-view, list of board {board_id}"
         listed_ids = []
         for response, views in board.responses("read-view", "articles", board_id=board_id, view="short"):
             if EVICTED not in response.headers:
-                source = response.headers.get("X-Source")
-                differences.expect(f"read-view, list of board {board_id}, X-Source", "projection", source)
+                _check_served_by_projection(name, response.headers, differences)
             for view in views:
                 listed_ids.append(view["id"])
                 if view["id"] in unlisted_ids:
                     del unlisted_ids[view["id"]]
-                    _compare_view(origins, view, differences)
+                    _compare_view(owners, view, differences)
             progress.advance(task, len(views))
-        _compare_list(f"read-view, list of board {board_id}", article_ids, listed_ids, differences)
-        _compare_other_lists(board, origins, board_id, differences)
-    for article_id in list(unlisted_ids)[:UNLISTED_ASKED_MAX]:
-        article_response = board.find("read-view", f"articles/{article_id}")
-        source = article_response.headers.get("X-Source") if article_response is not None else None
-        differences.expect(f"read-view, article {article_id}, X-Source", "projection", source)
-    for view in board.by_ids("read-view", "articles", list(origins.articles)[:TEXTS_CACHED]):
-        differences.expect(f"read-view, article {view['id']}, content", origins.articles[view["id"]]["content"], view["content"])
-    leftovers = {view["id"]: view for view in board.by_ids("read-view", "articles", sorted(origins.deleted), view="short")}
-    for article_id in sorted(origins.deleted):
-        differences.expect(f"read-view shows article {article_id}, which its origin has not", None, leftovers.get(article_id))
-    _compare_log(origins, log, differences)
+        _compare_ids(name, article_ids, listed_ids, differences)
+        _compare_other_sorts(board, owners, board_id, differences)
+    return list(unlisted_ids)
 
 
-def _compare_view(origins: SourceData, view: Json, differences: Differences) -> None:
+def _check_served_by_projection(what: str, headers: Mapping[str, str], differences: Differences) -> None:
+    """Check that read-view has answered from its projection, and has not passed the request on to the owning service."""
+    differences.expect(f"{what}, X-Source", "projection", headers.get("X-Source"))
+
+
+def _check_unlisted_are_projected(board: Board, unlisted_ids: list[str], differences: Differences) -> None:
+    for article_id in unlisted_ids[:UNLISTED_ASKED_MAX]:
+        response = board.find("read-view", f"articles/{article_id}")
+        headers: Mapping[str, str] = {} if response is None else response.headers
+        _check_served_by_projection(f"read-view, article {article_id}", headers, differences)
+
+
+def _compare_contents(board: Board, owners: OwnerData, differences: Differences) -> None:
+    """Compare the whole texts of the newest articles, of which the lists have only excerpts."""
+    for view in board.by_ids("read-view", "articles", list(owners.articles)[:TEXTS_CACHED]):
+        differences.expect(f"read-view, article {view['id']}, content", owners.articles[view["id"]]["content"], view["content"])
+
+
+def _check_deleted_are_gone(board: Board, owners: OwnerData, differences: Differences) -> None:
+    deleted_ids = sorted(owners.deleted)
+    leftovers = {view["id"]: view for view in board.by_ids("read-view", "articles", deleted_ids, view="short")}
+    for article_id in deleted_ids:
+        what = f"read-view shows article {article_id}, which its owning service lacks"
+        differences.expect(what, None, leftovers.get(article_id))
+
+
+def _compare_view(owners: OwnerData, view: Json, differences: Differences) -> None:
     """Compare one item of a short list, which has an excerpt in place of the content."""
     article_id = view["id"]
-    expected = {**origins.articles[article_id], "comment_count": origins.comment_counts[article_id]}
+    expected = {**owners.articles[article_id], "comment_count": owners.comment_counts[article_id]}
     content = expected.pop("content")
     is_right = excerpts.agrees(view["excerpt"], content)
     # Several excerpts are valid. A valid one is compared with itself, and a wrong one is reported against the text's start.
@@ -145,10 +170,10 @@ def _compare_view(origins: SourceData, view: Json, differences: Differences) -> 
         differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
 
 
-def _compare_other_lists(board: Board, origins: SourceData, board_id: str, differences: Differences) -> None:
+def _compare_other_sorts(board: Board, owners: OwnerData, board_id: str, differences: Differences) -> None:
     """Check that every other sort order has the same number of articles, and the same pinned ones."""
-    article_ids = origins.boards[board_id]
-    pinned = [article_id for article_id in article_ids if origins.articles[article_id]["pinned"]]
+    article_ids = owners.boards[board_id]
+    pinned = [article_id for article_id in article_ids if owners.articles[article_id]["pinned"]]
     for sort in OTHER_SORTS:
         response = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1")
         page, name = response.json(), f"read-view, list of board {board_id} by {sort}"
@@ -157,19 +182,19 @@ def _compare_other_lists(board: Board, origins: SourceData, board_id: str, diffe
         differences.expect(f"{name}, pinned", pinned, [view["id"] for view in page["pinned"]])
 
 
-def _compare_list(what: str, expected: list[str], shown: list[str], differences: Differences) -> None:
+def _compare_ids(what: str, expected: list[str], shown: list[str], differences: Differences) -> None:
     """Compare two lists of ids. They may be long, so only a few ids from the first difference on are reported."""
     common_length = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, shown, strict=False)))
     window = slice(common_length, common_length + IDS_NAMED_MAX)
     differences.expect(f"{what}, from place {common_length + 1} on", expected[window], shown[window])
 
 
-def _compare_log(origins: SourceData, log: LogView, differences: Differences) -> None:
-    for article_id, article in origins.articles.items():
+def _compare_log(owners: OwnerData, log: LogView, differences: Differences) -> None:
+    for article_id, article in owners.articles.items():
         state, name = log.articles.get(article_id), f"log, article {article_id}"
         differences.expect(f"{name}, version", article["version"], state.version if state else None)
-        differences.expect(f"{name}, like_count", origins.like_counts[article_id], state.likes.count if state else 0)
-        differences.expect(f"{name}, comment_count", origins.comment_counts[article_id], state.comments.count if state else 0)
+        differences.expect(f"{name}, like_count", owners.like_counts[article_id], state.likes.count if state else 0)
+        differences.expect(f"{name}, comment_count", owners.comment_counts[article_id], state.comments.count if state else 0)
 
 
 def compare_popular(board: Board, log: LogView, differences: Differences) -> None:

@@ -12,7 +12,7 @@ from rich.progress import Progress
 
 from board_cli.clients.api import Board, Json, Refused
 from board_cli.verify.compare import Differences
-from board_cli.verify.sources import SourceData
+from board_cli.verify.owners import OwnerData
 
 SEARCHED_MAX = 100  # This many texts, evenly spread, are also searched for.
 # A word of ASCII letters, digits or Hangul that stands alone, except for one punctuation mark after it.
@@ -29,11 +29,11 @@ class Entry(NamedTuple):
     poll_digest: str = ""
 
 
-def compare_search(board: Board, origins: SourceData, differences: Differences, progress: Progress) -> None:
+def compare_search(board: Board, owners: OwnerData, differences: Differences, progress: Progress) -> None:
     """Compare the search index with the articles and comments that a guest can read. Raises Refused or NoResponse."""
     expected: dict[str, Entry] = {}
     words: dict[str, str] = {}
-    for name, board_id, item in _readable(board, origins, progress):
+    for name, board_id, item in _readable(board, owners, progress):
         text = f"{item.get('title', '')}\n{item['content']}"
         poll_digest = _poll_digest(item.get("poll"))
         expected[name] = Entry(board_id, item["writer_id"], item["created_at"], _digest(text), poll_digest)
@@ -64,17 +64,17 @@ def _name(entry: Json) -> str:
     return f"article {entry['article_id']}" + (f", comment {entry['comment_id']}" if entry["comment_id"] else "")
 
 
-def _readable(board: Board, sources: SourceData, progress: Progress) -> Iterator[tuple[str, str, Json]]:
+def _readable(board: Board, owners: OwnerData, progress: Progress) -> Iterator[tuple[str, str, Json]]:
     """Yield each article and comment with its name and its board's id."""
     threads = defaultdict[str, list[Json]](list)
-    comments = board.by_ids("comment", "comments/states", sources.comment_ids)
-    for comment in progress.track(comments, len(sources.comment_ids), description="reading the comments"):
+    comments = board.by_ids("comment", "comments/states", owners.comment_ids)
+    for comment in progress.track(comments, len(owners.comment_ids), description="reading the comments"):
         threads[comment["article_id"]].append(comment)
-    for article_id, article in sources.articles.items():
+    for article_id, article in owners.articles.items():
         yield _name({"article_id": article_id, "comment_id": None}), article["board_id"], article
         thread = threads[article_id]
         try:
-            if len(thread) != sources.comment_counts[article_id]:  # The log lacks one of its comments, so ask for the thread.
+            if len(thread) != owners.comment_counts[article_id]:  # The log lacks one of its comments, so ask for the thread.
                 thread = list(board.pages("comment", "comments", article_id=article_id))
         except Refused as refusal:
             # It was hidden or deleted just now.

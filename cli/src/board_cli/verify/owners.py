@@ -1,4 +1,4 @@
-"""Reads the authoritative articles, like counts and comment counts through REST, as the reference for `board verify`."""
+"""Reads articles, like counts and comment counts from the services that own them, as the reference for `board verify`."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -12,8 +12,8 @@ from board_cli.verify.log_view import LogView
 
 
 @dataclass
-class SourceData:
-    """The state of the article and comment services."""
+class OwnerData:
+    """The state of the owning services, article and comment."""
 
     articles: dict[str, Json] = field(default_factory=dict)
     like_counts: dict[str, int] = field(default_factory=dict)
@@ -24,24 +24,24 @@ class SourceData:
     comment_ids: list[str] = field(default_factory=list)  # The comments that the log names.
 
     @classmethod
-    def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "SourceData":
+    def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "OwnerData":
         """Read all articles, and the fate of missing ones that the event log or the load generator's ledger names.
 
         Raises Delayed if the comment service does not know yet that an article can be read, or it was deleted just now.
         """
-        sources = cls(comment_ids=[text_id for kind, text_id in log.causes.texts if kind == "comment"])
+        owners = cls(comment_ids=[text_id for kind, text_id in log.causes.texts if kind == "comment"])
         named = {article_id for article_id, article in log.articles.items() if article.version > 0}
         named |= {entry.article_id for entry in ledger}
-        sources.boards = {board_id: [] for board_id in board.boards().values()}
+        owners.boards = {board_id: [] for board_id in board.boards().values()}
         for article in progress.track(board.pages("article", "articles/states"), len(named), description="reading the articles"):
-            sources.articles[article["id"]] = article
-            sources.like_counts[article["id"]] = int(article["like_count"])
-            sources.boards.setdefault(article["board_id"], []).append(article["id"])
-        for thread in board.by_ids("comment", "comment-counts", list(sources.articles)):
+            owners.articles[article["id"]] = article
+            owners.like_counts[article["id"]] = int(article["like_count"])
+            owners.boards.setdefault(article["board_id"], []).append(article["id"])
+        for thread in board.by_ids("comment", "comment-counts", list(owners.articles)):
             if thread.get("withheld"):
                 raise Delayed(f"comment withholds the count of article {thread['article_id']}")
-            sources.comment_counts[thread["article_id"]] = int(thread["comment_count"])
-        sources.deleted = named - sources.articles.keys()
-        access = board.by_ids("article", "articles/access", sorted(sources.deleted))
-        sources.hidden = {article["id"] for article in access if article["hidden"]}
-        return sources
+            owners.comment_counts[thread["article_id"]] = int(thread["comment_count"])
+        owners.deleted = named - owners.articles.keys()
+        access = board.by_ids("article", "articles/access", sorted(owners.deleted))
+        owners.hidden = {article["id"] for article in access if article["hidden"]}
+        return owners
