@@ -26,7 +26,7 @@ def test_transaction_seen_as_both_committed_and_aborted_is_a_violation() -> None
     transaction = committed(history, range(2))
     history.ended(transaction, committed=True, witness="a reader")
     # The commit counts once. The committed input offset is 2 in partition 0, and still 0 in partition 1.
-    assert (history.occurred["transaction committed"], history.committed_offset(0), history.committed_offset(1)) == (1, 2, 0)
+    assert (history.event_counts["transaction committed"], history.committed_offset(0), history.committed_offset(1)) == (1, 2, 0)
     with pytest.raises(InvariantBroken, match="txn-0 is aborted for a replica, and committed for its coordinator"):
         history.ended(transaction, committed=False, witness="a replica")
 

@@ -43,7 +43,7 @@ def records_expire_under_a_scanner(scenario: ScriptedCluster) -> None:
     scenario.let_pass(6000)
     leader.storage.hold_files(path for path in leader.storage.files() if path.endswith(".log"))
     scenario.complete("limited retention", scenario.admin, scenario.admin.set_config(key[0], "retention.ms", "4000"))
-    scenario.wait_until("a deletion is refused", lambda: leader.storage.occurred["file in use"])
+    scenario.wait_until("a deletion is refused", lambda: leader.storage.event_counts["file in use"])
     assert scenario.log(leader, key).start == 0
     leader.storage.hold_files(())
     scenario.wait_until("the segment is deleted", lambda: scenario.log(leader, key).start > 0)

@@ -131,6 +131,7 @@ ALIASES = {
     "tinykraft.share.manager:SharePartitionManager.figures": "metrics",
     "tinykraft.storage.page_cache:LOOK_BYTES_MAX": "tinykraft.storage.page_cache:PROBE_BYTES_MAX",
     "tinykraft.storage.simulated:SimulatedStorage.life": "incarnation",
+    "tinykraft.storage.simulated:SimulatedStorage.occurred": "event_counts",
     "tinykraft.storage.simulated_files:Disk.life": "incarnation",
     "tinykraft.transaction.coordinator:TransactionCoordinator.figures": "metrics",
     "tinykraft.transaction.decisions:Answer": "tinykraft.transaction.decisions:ResponseData",

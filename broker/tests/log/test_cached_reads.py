@@ -42,7 +42,7 @@ def test_uncached_data_is_read_by_a_worker_first() -> None:
     disk.settle()
     assert len(found) == 1
     assert reads.waited
-    assert disk.storage.occurred["read from the disk"]  # The simulated disk counts its events by name.
+    assert disk.storage.event_counts["read from the disk"]  # The simulated disk counts its events by name.
     assert disk.files.cached_reads is None  # It is only set while an operation runs.
 
 
@@ -77,7 +77,7 @@ def test_data_read_by_a_worker_is_reused_even_if_it_is_not_cached(monkeypatch: p
     CachedReads(disk.files).run(lambda: log.slice(25, 300, 40), found.append)
     disk.settle()
     assert len(found) == 1
-    assert disk.storage.occurred["read from the disk"] < 10
+    assert disk.storage.event_counts["read from the disk"] < 10
 
 
 def test_read_is_done_directly_when_the_worker_has_no_descriptor(monkeypatch: pytest.MonkeyPatch) -> None:

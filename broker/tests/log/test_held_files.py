@@ -30,7 +30,7 @@ FIRST = f"{ROOT}/t-0/{0:020}"
 def node() -> Iterator[Node]:
     node = Node()
     yield node
-    assert (node.failures, node.storage.occurred[STILL_OPEN]) == ([], 0)
+    assert (node.failures, node.storage.event_counts[STILL_OPEN]) == ([], 0)
 
 
 def three_segments(node: Node, logs: LogManager, **settings: object) -> PartitionLog:

@@ -29,7 +29,7 @@ def test_a_thousand_logs_that_have_grown_need_few_descriptors_to_be_flushed() ->
         append(log)
     logs.flush_soon()
     node.settle(60_000)
-    assert (node.failures, node.storage.occurred["no descriptor"]) == ([], 0)
+    assert (node.failures, node.storage.event_counts["no descriptor"]) == ([], 0)
     assert all(log.recovery_point == 1 for log in made)
 
 

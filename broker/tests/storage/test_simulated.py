@@ -3,7 +3,7 @@
 A crash in the mode "process" kills only the process. The mode "torn" is a power cut, which loses data that was not fsynced.
 
 `fsync_soon` is a background fsync, which calls back as the simulated clock advances. `die_after(n, rng)` makes the node crash
-(`NodeDied`) in the modifying operation after the next n. `space(path)[1]` is the free bytes, and `occurred` counts faults by
+(`NodeDied`) in the modifying operation after the next n. `space(path)[1]` is the free bytes, and `event_counts` counts faults by
 name.
 """
 
@@ -382,7 +382,7 @@ def test_bad_sectors_fail_reads_until_they_are_written_anew() -> None:
     with pytest.raises(ReadError):
         storage.read("/d/log")
     assert (file.pread(3, 0), file.pread(9, 5), file.pread(0, 4)) == (b"012", b"56789", b"")
-    assert storage.occurred["read error"] == 4
+    assert storage.event_counts["read error"] == 4
     storage.crash(random.Random(1))
     with pytest.raises(ReadError):
         storage.read("/d/log")
@@ -427,7 +427,7 @@ def test_a_lane_does_not_wait_for_the_other() -> None:
     assert done == ["quorum"]
     clock.run_until(6000)
     assert done == ["quorum", "partitions"]
-    assert storage.occurred["fsync behind a long queue"] == 1
+    assert storage.event_counts["fsync behind a long queue"] == 1
 
 
 def test_descriptor_limit_also_counts_duplicates_for_fsyncs() -> None:
@@ -516,7 +516,7 @@ def test_an_open_file_keeps_its_name_until_it_is_closed(change: Callable[[Simula
     with pytest.raises(PermissionError) as refusal:
         change(storage)
     # The node's own open file is a bug, which must not pass as a refusal that callers survive.
-    assert isinstance(refusal.value, InUseError) == (holder == "scanner") == (not storage.occurred[STILL_OPEN])
+    assert isinstance(refusal.value, InUseError) == (holder == "scanner") == (not storage.event_counts[STILL_OPEN])
     assert storage.files() == before
     close()
     change(storage)

@@ -1,7 +1,7 @@
 """Sends one record from the browser playground, and times its path: to the leader, the followers and every consumer group.
 
 `CheckedClient` is a simulated Kafka client that reports to the `oracle`, which checks the brokers' guarantees. A `Script` is a
-generator that runs on the simulated clock: `yield self.asked(request)` sends a request and evaluates to its response.
+generator that runs on the simulated clock: `yield self.send_request(request)` sends a request and evaluates to its response.
 """
 
 from typing import NamedTuple
@@ -88,7 +88,7 @@ class Journey(CheckedClient):
                 data = PartitionProduceData(index=self._partition, records=batch)
                 topic = TopicProduceData(topic_id=self._topic_id, partition_data=[data])
                 request = ProduceRequest(acks=ACKS_ALL, timeout_ms=TIMEOUT_MS, topic_data=[topic])
-                response = yield self.asked(request, host=leader.host)
+                response = yield self.send_request(request, host=leader.host)
                 result = response.responses[0].partition_responses[0] if isinstance(response, ProduceResponse) else None
                 if result is not None and error_of(result.error_code) is ErrorCode.NONE:
                     break

@@ -203,10 +203,10 @@ class Live:
         self.admin.spawn(self._balance())
 
     def _balance(self) -> Script:
-        """Wait until all replicas are in sync, then request the election of the preferred leaders (`asked` sends a request)."""
+        """Wait until all replicas are in sync, then request the election of the preferred leaders."""
         for _ in range(BALANCE_TRIES):
             if self.is_whole():
-                yield self.admin.asked(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
+                yield self.admin.send_request(ElectLeadersRequest(election_type=PREFERRED, topic_partitions=None))
                 return
             yield self.admin.sleep(BALANCE_MS)
 

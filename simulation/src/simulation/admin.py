@@ -1,9 +1,9 @@
 """Simulated Kafka admin clients: `Admin` changes topics, and `Observer` checks that acknowledged changes persist.
 
 Both report to the oracle, which records what the brokers have acknowledged. Their methods are generators that yield the steps
-they wait for (see `script`): `yield self.asked(request)` gives the response, or an exception object if the request failed. They
-raise InvariantBroken (`broken`) for a response that a correct broker never gives. A topic is *doomed* once its deletion has been
-requested. `oracle.responses_lag` is true while brokers may respond with outdated metadata. `note` writes to the run's trace.
+they wait for (see `script`): `yield self.send_request(request)` gives the response, or an exception object if the request
+failed. They raise InvariantBroken for a response that a correct broker never gives. A topic is *doomed* once its deletion has
+been requested. `oracle.responses_lag` is true while brokers may respond with outdated metadata. `note` writes to the run's trace.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -28,7 +28,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse
 
-from simulation.oracle import NO_OFFSET, Oracle, Topic, broken
+from simulation.oracle import NO_OFFSET, InvariantBroken, Oracle, Topic
 from simulation.script import RETRY_MS, STOPPING, CheckedClient, Script
 from simulation.world import Simulation
 
@@ -44,7 +44,7 @@ class Admin(CheckedClient):
         try:
             topic_id = yield from super().create_topic(name, partitions, settings)
         except KafkaError as error:
-            raise broken(str(error)) from error
+            raise InvariantBroken(str(error)) from error
         self.oracle.topic_made(topic_id, Topic(name, partitions, dict(settings or {})))
         self.note(f"made topic {name}")
         return topic_id
@@ -62,7 +62,7 @@ class Admin(CheckedClient):
         request = DeleteTopicsRequest(topics=[DeleteTopicState(topic_id=topic_id)], timeout_ms=10_000)
         # An unknown id is a success: an earlier attempt deleted the topic.
         while True:
-            response = yield self.asked(request)
+            response = yield self.send_request(request)
             code = error_of(response.responses[0].error_code) if not isinstance(response, Exception) else None
             if code in (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_ID):
                 break
@@ -85,7 +85,7 @@ class Admin(CheckedClient):
         request = IncrementalAlterConfigsRequest(resources=[resource], validate_only=False)
         response, code = yield from self.retried(f"{name} of {topic.name}", lambda: request, lambda r: r.responses[0].error_code)
         if code is not ErrorCode.NONE:
-            raise broken(f"setting {name} of {topic.name} ended in {code.name}: {response.responses[0].error_message}")
+            raise InvariantBroken(f"setting {name} of {topic.name} ended in {code.name}: {response.responses[0].error_message}")
         topic.settings[name] = value
         self.note(f"set {name} of {topic.name} to {value}")
 
@@ -98,7 +98,7 @@ class Admin(CheckedClient):
         )
         # INVALID_PARTITIONS: an earlier request, whose response was lost, has already added them.
         if code not in (ErrorCode.NONE, ErrorCode.INVALID_PARTITIONS):
-            raise broken(f"more partitions for {topic.name} ended in {code.name}")
+            raise InvariantBroken(f"more partitions for {topic.name} ended in {code.name}")
         topic.partitions = count
         self.note(f"topic {topic.name} has {count} partitions")
 
@@ -110,7 +110,7 @@ class Admin(CheckedClient):
         request = DeleteRecordsRequest(topics=[DeleteRecordsTopic(name=topic.name, partitions=[partition])], timeout_ms=3000)
         while True:
             leader = yield from self.leader_of(topic_id, index)
-            response = (yield self.asked(request, host=leader.host)) if leader is not None else None
+            response = (yield self.send_request(request, host=leader.host)) if leader is not None else None
             if isinstance(response, DeleteRecordsResponse):
                 result = response.topics[0].partitions[0]
                 code = error_of(result.error_code)
@@ -121,12 +121,12 @@ class Admin(CheckedClient):
                     return
                 # OFFSET_OUT_OF_RANGE is retried too, because a new leader may not know the high watermark yet.
                 if code not in RETRIABLE | {ErrorCode.OFFSET_OUT_OF_RANGE}:
-                    raise broken(f"deleting records of {topic.name}-{index} ended in {code.name}")
+                    raise InvariantBroken(f"deleting records of {topic.name}-{index} ended in {code.name}")
                 self.note(f"deleting records of {topic.name}-{index}: {code.name}")
             self.routes.doubt(topic_id, index)  # Look the partition's leader up again.
             yield self.sleep(*RETRY_MS)
         if result.low_watermark < offset:
-            raise broken(
+            raise InvariantBroken(
                 f"{topic.name}-{index}: records before {offset} were deleted, and a replica begins at {result.low_watermark}"
             )
         self.note(f"{topic.name}-{index} begins at {result.low_watermark}")
@@ -178,7 +178,7 @@ class Observer(CheckedClient):
         # Changes acknowledged before now must be visible; those requested meanwhile may or may not be.
         expected_topics = {topic_id: (topic.partitions, dict(topic.settings)) for topic_id, topic in self.oracle.topics.items()}
         deleted_ids = set(self.oracle.deleted)
-        response = yield self.asked(MetadataRequest(topics=None))
+        response = yield self.send_request(MetadataRequest(topics=None))
         if not isinstance(response, MetadataResponse):
             return
         listed_topics = {topic.topic_id: (topic.name or "", len(topic.partitions)) for topic in response.topics}
@@ -193,13 +193,13 @@ class Observer(CheckedClient):
         resource = DescribeConfigsResource(
             resource_type=TOPIC_RESOURCE, resource_name=topic.name, configuration_keys=list(settings)
         )
-        response = yield self.asked(DescribeConfigsRequest(resources=[resource]))
+        response = yield self.send_request(DescribeConfigsRequest(resources=[resource]))
         if isinstance(response, Exception) or topic_id in self.oracle.doomed:
             return
         actual_settings = {config.name: config.value for config in response.results[0].configs}
         for name, value in settings.items():
             if topic.settings.get(name) == value and actual_settings.get(name) != value:  # Skips settings changed meanwhile.
-                raise broken(f"topic {topic.name}: {name} was set to {value}, and is {actual_settings.get(name)}")
+                raise InvariantBroken(f"topic {topic.name}: {name} was set to {value}, and is {actual_settings.get(name)}")
 
     def _check_group(self, group: str) -> Script:
         host = self.host if self.is_alone else (yield from self.coordinator_of(group))  # `is_alone`: there is only one broker.
@@ -209,7 +209,7 @@ class Observer(CheckedClient):
         last_commits = {key: commits.settled for key, commits in self.oracle.commits.items()}
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
         epoch = self.oracle.asks(host, group)  # The coordinator's epoch at the time of the request.
-        response = yield self.asked(request, version_max=NAMED_UNTIL, host=host)
+        response = yield self.send_request(request, version_max=NAMED_UNTIL, host=host)
         if not isinstance(response, OffsetFetchResponse) or response.groups[0].error_code:
             return
         # A partition missing from the response has no committed offset. Deleting a topic also deletes its offsets.

@@ -11,8 +11,8 @@ These hold as long as power cuts have left each partition an intact replica (see
 - below the high watermarks that two replicas have written to disk, their logs are equal
 - a batch of a transaction is committed on all replicas or aborted on all, whatever each has compacted
 
-A `Key` is a topic id and a partition index. A "torn" crash is a power cut, which loses unsynced writes. `host.opened` means that
-the broker has opened its log directory. An "image" is a broker's metadata in memory. `broken` builds InvariantBroken.
+A "torn" crash is a power cut, which loses unsynced writes. `host.opened` means that
+the broker has opened its log directory. An "image" is a broker's metadata in memory.
 """
 
 import json
@@ -31,9 +31,9 @@ from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage
 from tinykraft_wire.record.builder import ControlType
 
 from simulation.budget import Budget
-from simulation.disk_view import Key, checkpoint
+from simulation.disk_view import PartitionKey, checkpoint
 from simulation.metadata_view import MetadataView
-from simulation.oracle import broken
+from simulation.oracle import InvariantBroken
 from simulation.replicas import Batch, Change, Disk, LogView
 from simulation.world import DATA, Host, Simulation
 
@@ -62,14 +62,14 @@ class Audit:
         self.view = MetadataView()  # The cluster's state, replayed from the committed metadata.
         self.budget = Budget(self.view, hosts)  # Tracks whether more data was lost than replication can survive.
         self.disks = {node_id: Disk(host.storage) for node_id, host in hosts.items()}
-        self.occurred: Counter[str] = Counter()  # Counts notable events, for the run's statistics.
+        self.event_counts: Counter[str] = Counter()
         # The records known to be committed, by partition; the oracle adds to them.
-        self.committed: dict[Key, dict[int, bytes]] = {}
-        self._unchecked: dict[Key, list[int]] = {}  # The offsets in `committed` that the next scan must find on the ISR.
+        self.committed: dict[PartitionKey, dict[int, bytes]] = {}
+        self._unchecked: dict[PartitionKey, list[int]] = {}  # The offsets in `committed` that the next scan must find on the ISR.
         # The CRC and end offset of every batch seen so far, by partition, base offset and epoch.
-        self._batches: dict[Key, dict[tuple[int, int], tuple[int, int]]] = {}
+        self._batches: dict[PartitionKey, dict[tuple[int, int], tuple[int, int]]] = {}
         # Whether a batch of a transaction was committed, by partition, offset and epoch.
-        self._outcomes: dict[tuple[Key, int, int], bool] = {}
+        self._outcomes: dict[tuple[PartitionKey, int, int], bool] = {}
         # The committed metadata: batches by base offset, and the end offset.
         self._history: dict[int, Batch] = {}
         self._history_end = 0
@@ -84,12 +84,16 @@ class Audit:
         # Hosts whose power failed and whose broker has not been ready since: it may not have recovered all its logs yet.
         self._unrecovered: set[int] = set()
         self._restarts: dict[int, int] = {}  # By node: how often its metadata log began anew after a snapshot.
-        self._settled_batches: dict[Key, dict[int, Batch]] = {}  # Those below a stored high watermark, by partition and offset.
-        self._compared_ends: dict[tuple[int, Key], int] = {}  # By replica: how far it was compared with `_settled_batches`.
+        self._settled_batches: dict[
+            PartitionKey, dict[int, Batch]
+        ] = {}  # Those below a stored high watermark, by partition and offset.
+        self._compared_ends: dict[
+            tuple[int, PartitionKey], int
+        ] = {}  # By replica: how far it was compared with `_settled_batches`.
         # For statistics, by node that crashed and is not fenced yet: the quorum's epoch at the crash, and whether it was leader.
         self._unfenced_deaths: dict[int, tuple[int, bool]] = {}
         self.quorum_epoch = 0
-        self._metadata_key: Key | None = None
+        self._metadata_key: PartitionKey | None = None
         # Hooks for further checks, called when a node appends a metadata batch, when one is committed, and when a node votes.
         self.on_appended: Callable[[Batch], None] = lambda batch: None
         self.on_committed: Callable[[Batch], None] = lambda batch: None
@@ -121,19 +125,23 @@ class Audit:
         for batch in change.came:  # The appended batches.
             content = (batch.crc, batch.end)
             if seen_batches.setdefault((batch.base, batch.epoch), content) != content:
-                raise broken(f"{self._where(key)}: two replicas have different batches at {batch.base} in epoch {batch.epoch}")
+                raise InvariantBroken(
+                    f"{self._where(key)}: two replicas have different batches at {batch.base} in epoch {batch.epoch}"
+                )
             if is_metadata:
                 self._check_metadata_batch(batch)
         while log.ended:  # Transactional batches whose commit or abort marker has been read.
             base, epoch, committed = log.ended.pop()
             if self._outcomes.setdefault((key, base, epoch), committed) != committed and not self.budget.exceeded:
                 here, there = ("committed", "aborted") if committed else ("aborted", "committed")
-                raise broken(f"{self._where(key)}: the batch at {base} is {here} on broker {node_id}, and was {there} before")
+                raise InvariantBroken(
+                    f"{self._where(key)}: the batch at {base} is {here} on broker {node_id}, and was {there} before"
+                )
         if change.cut_to is not None:  # The offset to which the log was truncated.
             self._record_truncation(node_id, change, is_metadata=is_metadata)
         if is_metadata and log.restarts > self._restarts.get(node_id, 0):
             self._restarts[node_id] = log.restarts
-            self.occurred["FetchSnapshot"] += 1
+            self.event_counts["FetchSnapshot"] += 1
 
     def _check_metadata_batch(self, batch: Batch) -> None:
         if ControlType.LEADER_CHANGE in batch.control_types:
@@ -145,7 +153,7 @@ class Audit:
         assert change.cut_to is not None
         if self._scanned_incarnations.get(node_id) == self.hosts[node_id].incarnations:
             # Count only truncations that follow a leader. One in the first scan after a start merely removes a torn tail.
-            self.occurred["metadata truncation" if is_metadata else "truncation by epoch"] += 1
+            self.event_counts["metadata truncation" if is_metadata else "truncation by epoch"] += 1
         if is_metadata:
             self._agreed_ends[node_id] = min(self._agreed_ends.get(node_id, 0), change.cut_to)
         elif (node_id, change.key) in self._compared_ends:
@@ -164,12 +172,12 @@ class Audit:
             old_start = log.start
             log.begin_at(broker_log.log_start_offset)
             if log.start > old_start:
-                self.occurred["records deleted"] += 1
+                self.event_counts["records deleted"] += 1
 
     def _check_quorum_leader(self, leader_id: int, epoch: int) -> None:
         self.view.quorum_epoch = max(self.view.quorum_epoch, epoch)
         if self._quorum_leaders.setdefault(epoch, leader_id) != leader_id:
-            raise broken(f"the quorum has two leaders in epoch {epoch}: {self._quorum_leaders[epoch]} and {leader_id}")
+            raise InvariantBroken(f"the quorum has two leaders in epoch {epoch}: {self._quorum_leaders[epoch]} and {leader_id}")
 
     def _check_quorum_state(self, node_id: int) -> None:
         """Check in a node's `quorum-state` file that it votes once per epoch, and names the same leader as the other nodes."""
@@ -184,7 +192,9 @@ class Audit:
             self._new_votes[node_id] = epoch
             self.on_voted(node_id)
         if vote != NOBODY and self._votes.setdefault((node_id, epoch), vote) != vote:
-            raise broken(f"node {node_id} has voted twice in epoch {epoch}: for {self._votes[node_id, epoch]} and {vote}")
+            raise InvariantBroken(
+                f"node {node_id} has voted twice in epoch {epoch}: for {self._votes[node_id, epoch]} and {vote}"
+            )
         if leader != NOBODY:
             self._check_quorum_leader(leader, epoch)
 
@@ -209,7 +219,9 @@ class Audit:
             compared_end = self._compared_ends.get((node_id, key), log.start)
             for batch in log.between(max(compared_end, log.start), high_watermark):
                 if settled_batches.setdefault(batch.base, batch) != batch:
-                    raise broken(f"{self._where(key)}: logs differ at {batch.base}, below the high watermark of broker {node_id}")
+                    raise InvariantBroken(
+                        f"{self._where(key)}: logs differ at {batch.base}, below the high watermark of broker {node_id}"
+                    )
                 compared_end = batch.end
             self._compared_ends[node_id, key] = compared_end
 
@@ -217,14 +229,14 @@ class Audit:
         file: Any = self.hosts[node_id].storage.inside(DATA).get(HIGH_WATERMARKS)
         return checkpoint({HIGH_WATERMARKS: bytes(file.content)}, HIGH_WATERMARKS) if file is not None else {}
 
-    def high_watermarks(self, key: Key) -> set[int]:
+    def high_watermarks(self, key: PartitionKey) -> set[int]:
         """The high watermarks that the replicas of a partition have written to disk."""
         partition = self.view.partitions[key]
         return {self._stored_high_watermarks(node_id).get((partition.topic, key[1]), 0) for node_id in partition.replicas}
 
     # Metadata.
 
-    def _log_of(self, node_id: int, key: Key) -> LogView | None:
+    def _log_of(self, node_id: int, key: PartitionKey) -> LogView | None:
         return self.disks[node_id].logs.get(key)
 
     def _follow_metadata(self) -> None:
@@ -267,15 +279,17 @@ class Audit:
         """Append a committed metadata batch to the history and apply it, or compare it if the history already has its offset."""
         if batch.base < self._history_end:
             if self._history.get(batch.base) != batch:
-                raise broken(f"node {node_id} has taken other metadata for committed at offset {batch.base} than another node")
+                raise InvariantBroken(
+                    f"node {node_id} has taken other metadata for committed at offset {batch.base} than another node"
+                )
             return
         if batch.base != self._history_end:
-            raise broken(f"node {node_id} goes on at {batch.base} with metadata that was seen up to {self._history_end}")
+            raise InvariantBroken(f"node {node_id} goes on at {batch.base} with metadata that was seen up to {self._history_end}")
         self._history[batch.base] = batch
         self._history_end = batch.end
         self.on_committed(batch)
         if batch.is_control:
-            self.occurred["controller change"] += ControlType.LEADER_CHANGE in batch.control_types
+            self.event_counts["controller change"] += ControlType.LEADER_CHANGE in batch.control_types
             self.quorum_epoch = batch.epoch
             return
         self.view.apply(batch.values, self.simulation.clock.now_ms)
@@ -294,13 +308,13 @@ class Audit:
                 image = _comparable(host.broker.metadata.image)
                 other_id, other = first_by_offset.setdefault(image.offset, (node_id, image))
                 if image != other:
-                    raise broken(f"nodes {other_id} and {node_id} have different metadata at offset {image.offset}")
+                    raise InvariantBroken(f"nodes {other_id} and {node_id} have different metadata at offset {image.offset}")
 
     def _record_fencing(self, node_id: int, epoch: int) -> None:
         self.view.brokers[node_id].fenced_in = epoch
         crash_epoch, was_controller = self._unfenced_deaths.pop(node_id, (epoch, False))  # The default counts nothing.
         if crash_epoch < epoch:
-            self.occurred["the dead one was the controller" if was_controller else "controller change while fencing"] += 1
+            self.event_counts["the dead one was the controller" if was_controller else "controller change while fencing"] += 1
 
     @property
     def controller(self) -> int:
@@ -309,14 +323,14 @@ class Audit:
 
     # Committed records.
 
-    def learn(self, key: Key, offset: int, value: bytes) -> None:
+    def learn(self, key: PartitionKey, offset: int, value: bytes) -> None:
         """Record that a client knows this record to be committed; the next scan looks for it on every ISR member."""
         committed = self.committed.setdefault(key, {})
         if offset not in committed:
             committed[offset] = value
             self._unchecked.setdefault(key, []).append(offset)
 
-    def recheck(self, key: Key) -> None:
+    def recheck(self, key: PartitionKey) -> None:
         """Check all committed records of a partition again."""
         self._unchecked[key] = list(self.committed.get(key, {}))
 
@@ -335,18 +349,18 @@ class Audit:
                 if member not in self.budget.torn and member not in self._unrecovered and self.hosts[member].opened:
                     self._check_member(key, member, offsets)
 
-    def _check_member(self, key: Key, member: int, offsets: list[int]) -> None:
+    def _check_member(self, key: PartitionKey, member: int, offsets: list[int]) -> None:
         log = self._log_of(member, key)
         committed = self.committed[key] if offsets else {}
         for offset in offsets:
             if log is None or (offset >= log.start and log.records.get(offset) != committed[offset]):
                 actual = log.records.get(offset, b"nothing")[:32] if log is not None else b"no log"
-                raise broken(
+                raise InvariantBroken(
                     f"{self._where(key)}: {committed[offset][:32]!r} is committed at {offset}, "
                     f"broker {member} of the ISR has {actual!r} there"
                 )
 
-    def forget_expired(self) -> dict[Key, int]:
+    def forget_expired(self) -> dict[PartitionKey, int]:
         """Forget batches below the start of all logs on running brokers; returns these start offsets by partition."""
         self.scan()
         starts = {}
@@ -361,7 +375,7 @@ class Audit:
             self._history = {base: batch for base, batch in self._history.items() if base >= starts[self._metadata_key]}
         return starts
 
-    def place_of(self, key: Key, value: bytes) -> int | None:
+    def place_of(self, key: PartitionKey, value: bytes) -> int | None:
         """The offset of a record in the leader's log."""
         partition = self.view.partitions.get(key)
         log = self._log_of(partition.leader, key) if partition is not None and partition.leader != NOBODY else None
@@ -369,7 +383,7 @@ class Audit:
             return None
         return next((offset for offset in reversed(log.records) if log.records[offset] == value), None)
 
-    def _where(self, key: Key) -> str:
+    def _where(self, key: PartitionKey) -> str:
         return f"{self.view.topics.get(key[0], key[0])}-{key[1]}"
 
     # Hosts.
@@ -408,7 +422,7 @@ class Audit:
         self._agreed_ends.pop(node_id, None)
         self._new_votes.pop(node_id, None)
         self._votes = {(voter, epoch): vote for (voter, epoch), vote in self._votes.items() if voter != node_id}
-        self.occurred["disk replaced"] += 1
+        self.event_counts["disk replaced"] += 1
 
     def _forget_disk(self, node_id: int) -> None:
         """Discard what was read from a disk, because it may have lost any of it."""

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from simulation.faults import USUAL_FSYNC_MS
 from simulation.metadata_view import BrokerView, MetadataView
-from simulation.oracle import broken
+from simulation.oracle import InvariantBroken
 from simulation.world import Host, Simulation
 
 # How long a fault may still cause a fencing: a broker session (3 s), plus the time to commit and observe it.
@@ -46,7 +46,7 @@ class FencingCheck:
             self._last_states[node_id] = broker.epoch, broker.times_fenced
             if epoch == broker.epoch and times_fenced < broker.times_fenced and not self._is_excused(broker, now):
                 calm_ms = now - self._last_fault_ms
-                raise broken(f"broker {node_id} was fenced, though it was alive and reachable for {calm_ms} ms")
+                raise InvariantBroken(f"broker {node_id} was fenced, though it was alive and reachable for {calm_ms} ms")
 
     def _is_excused(self, broker: BrokerView, now_ms: int) -> bool:
         if now_ms - self._last_fault_ms > FORGOTTEN_MS:

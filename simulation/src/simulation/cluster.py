@@ -13,7 +13,7 @@ from simulation.audit import Audit
 from simulation.calm import FencingCheck
 from simulation.cluster_faults import ClusterFaultPlan
 from simulation.cluster_oracle import ClusterOracle
-from simulation.disk_view import Key
+from simulation.disk_view import PartitionKey
 from simulation.oracle import InvariantBroken
 from simulation.replicas import COMPACTED
 from simulation.world import PORT, Host, Simulation
@@ -167,7 +167,7 @@ class Cluster:
                 return f"the replicas of {partition.topic}-{key[1]} end at {ends}, and have noted high watermarks {sorted(marks)}"
         return None
 
-    def _ends(self, key: Key) -> set[int]:
+    def _ends(self, key: PartitionKey) -> set[int]:
         """The log end offsets of the replicas."""
         logs = [self.audit.disks[node_id].logs.get(key) for node_id in self.audit.view.partitions[key].replicas]
         return {log.end if log is not None else -1 for log in logs}
@@ -197,7 +197,7 @@ class Cluster:
 
     def occurrences(self) -> dict[str, int]:
         """Count the notable events of this run, such as controller changes, which show what the run has exercised."""
-        counts = self.audit.occurred + self.audit.view.occurred + disk_faults.occurrences(self.hosts)
+        counts = self.audit.event_counts + self.audit.view.event_counts + disk_faults.occurrences(self.hosts)
         for disk in self.audit.disks.values():
             for log in disk.logs.values():
                 counts += Counter({f"{log.topic} compacted": log.compactions})

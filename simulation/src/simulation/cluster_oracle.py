@@ -8,7 +8,7 @@ It checks the same invariants as the single broker's `oracle`, with these differ
 - all brokers name the same leader for a partition and epoch
 - after more power cuts than replication can survive (`budget`), lost records are counted, and everything else is still checked
 
-Simulated clients call these methods with the responses that they get; a violation raises InvariantBroken (`broken`). A `Key` is a
+Simulated clients call these methods with the responses that they get; a violation raises InvariantBroken. A `PartitionKey` is a
 topic id and a partition index, a record's "place" is its offset, and a topic is "doomed" once its deletion has been requested.
 """
 
@@ -21,8 +21,8 @@ from tinykraft.storage.simulated import CrashMode
 
 from simulation.audit import Audit
 from simulation.coordinator_state import stored_state
-from simulation.disk_view import OFFSETS_TOPIC, Key
-from simulation.oracle import NO_OFFSET, Commits, InvariantBroken, Oracle, Topic, broken
+from simulation.disk_view import OFFSETS_TOPIC, PartitionKey
+from simulation.oracle import NO_OFFSET, Commits, InvariantBroken, Oracle, Topic
 from simulation.replicas import COMPACTED
 from simulation.world import Host
 
@@ -41,9 +41,9 @@ class ClusterOracle(Oracle):
         self._offsets_partitions = offsets_partitions
         self._leaders: dict[tuple[UUID, int, int], int] = {}  # Node ids by topic id, partition and leader epoch.
         # The offsets of the records of idempotent producers, by partition.
-        self._places: dict[Key, dict[bytes, int]] = {}
+        self._places: dict[PartitionKey, dict[bytes, int]] = {}
         self._requested_partitions: dict[str, set[int]] = {}  # By topic name: every partition count that was requested.
-        self.weak: dict[Key, set[bytes]] = {}  # Values that only the leader acknowledged (acks=1).
+        self.weak: dict[PartitionKey, set[bytes]] = {}  # Values that only the leader acknowledged (acks=1).
 
     @property
     def forgiving(self) -> bool:
@@ -59,7 +59,7 @@ class ClusterOracle(Oracle):
         super().acknowledged(topic_id, index, base_offset, values, acks)
         self.audit.scan()
 
-    def claim(self, key: Key, offset: int, value: bytes) -> None:
+    def claim(self, key: PartitionKey, offset: int, value: bytes) -> None:
         """Record that a response has shown this value at this offset, and check that no earlier response contradicts it."""
         try:
             super().claim(key, offset, value)
@@ -71,15 +71,15 @@ class ClusterOracle(Oracle):
             self.partition(*key).known[offset] = value
         self.audit.learn(key, offset, value)  # The audit will look for the record on every ISR member.
 
-    def _check_not_duplicated(self, key: Key, offset: int, value: bytes) -> None:
+    def _check_not_duplicated(self, key: PartitionKey, offset: int, value: bytes) -> None:
         # A value is `producer/number|filler`.
         producer = value[:VALUE_HEAD].partition(b"|")[0].rpartition(b"/")[0].decode(errors="replace")
         if producer in self.idempotent:
             place = self._places.setdefault(key, {}).setdefault(value, offset)
             if place != offset:
-                raise broken(f"{self.where(*key)}: {value[:32]!r} stands at {place} and again at {offset}")
+                raise InvariantBroken(f"{self.where(*key)}: {value[:32]!r} stands at {place} and again at {offset}")
 
-    def _lose(self, key: Key, offset: int) -> None:
+    def _lose(self, key: PartitionKey, offset: int) -> None:
         """Count the record at an offset as lost."""
         partition = self.partition(*key)
         partition.lost.add(partition.known.pop(offset))
@@ -91,7 +91,7 @@ class ClusterOracle(Oracle):
         self.audit.scan()
         return self.audit.place_of((topic_id, index), value)
 
-    def stored(self, key: Key) -> list[tuple[int, Mapping[int, bytes]]]:
+    def stored(self, key: PartitionKey) -> list[tuple[int, Mapping[int, bytes]]]:
         self.audit.scan()
         logs = [disk.logs[key] for disk in self.audit.disks.values() if key in disk.logs]
         return [] if self.forgiving else [(log.start, log.records) for log in logs]
@@ -104,7 +104,9 @@ class ClusterOracle(Oracle):
     def told_leader(self, topic_id: UUID, index: int, node_id: int, epoch: int) -> None:
         known_leader = self._leaders.setdefault((topic_id, index, epoch), node_id)
         if known_leader != node_id:
-            raise broken(f"{self.where(topic_id, index)}: brokers {known_leader} and {node_id} both lead in epoch {epoch}")
+            raise InvariantBroken(
+                f"{self.where(topic_id, index)}: brokers {known_leader} and {node_id} both lead in epoch {epoch}"
+            )
 
     def coordinates(self, host: str, topic: str, key: str) -> bool:
         self.audit.scan()
@@ -135,13 +137,13 @@ class ClusterOracle(Oracle):
         # The broker may respond with a state from before it was isolated, but not with an offset that no client ever committed.
         commits = self.commits.setdefault((group, topic, index), Commits())
         if offset not in {NO_OFFSET, *commits.sent.values()}:
-            raise broken(f"group {group} stands at {offset} in {topic}-{index}, which nobody has committed")
+            raise InvariantBroken(f"group {group} stands at {offset} in {topic}-{index}, which nobody has committed")
 
     def topic_made(self, topic_id: UUID, topic: Topic) -> None:
         super().topic_made(topic_id, topic)
         self.audit.scan()
         if topic_id not in self.audit.view.topics:
-            raise broken(f"topic {topic.name} ({topic_id}) was made, and is not in the committed metadata")
+            raise InvariantBroken(f"topic {topic.name} ({topic_id}) was made, and is not in the committed metadata")
         # A timed-out request to create an earlier topic of this name may have run late, and then its partition count applies.
         count = sum(key[0] == topic_id for key in self.audit.view.partitions)
         requested = self._requested_partitions.setdefault(topic.name, set())
@@ -153,7 +155,9 @@ class ClusterOracle(Oracle):
         super().topic_deleted(topic_id)
         self.audit.scan()
         if topic_id in self.audit.view.topics:
-            raise broken(f"topic {self.topics[topic_id].name} ({topic_id}) was deleted, and is in the committed metadata")
+            raise InvariantBroken(
+                f"topic {self.topics[topic_id].name} ({topic_id}) was deleted, and is in the committed metadata"
+            )
 
     def described(self, found: Mapping[UUID, tuple[str, int]], made: Mapping[UUID, int], deleted: set[UUID]) -> None:
         """Check a Metadata response, but only after all faults have ended, because until then a broker may lag behind."""
@@ -167,7 +171,9 @@ class ClusterOracle(Oracle):
         for node_id, disk in self.audit.disks.items():
             for key, log in disk.logs.items():
                 if key in self.partitions and log.start > self.deletable.get((log.topic, key[1]), 0):
-                    raise broken(f"{self.where(*key)} begins at {log.start} on broker {node_id}, and nobody has deleted so much")
+                    raise InvariantBroken(
+                        f"{self.where(*key)} begins at {log.start} on broker {node_id}, and nobody has deleted so much"
+                    )
 
     def start_of(self, topic_id: UUID, index: int) -> int:
         logs = [disk.logs[topic_id, index] for disk in self.audit.disks.values() if (topic_id, index) in disk.logs]
@@ -222,7 +228,7 @@ class ClusterOracle(Oracle):
                 # Each replica compacts at its own time, so in a compacted log compare only the offsets that both still have.
                 offsets = first_log.records.keys() & log.records if log.has_gaps else first_log.records.keys() | log.records
                 if any(first_log.records.get(offset) != log.records.get(offset) for offset in offsets if offset >= start):
-                    raise broken(f"{where}: the replicas differ at the end")
+                    raise InvariantBroken(f"{where}: the replicas differ at the end")
             if partition.topic in (OFFSETS_TOPIC, TRANSACTION_STATE) and not self.forgiving:
                 self.compare_states(partition.topic, key[1], partition.replicas)
             if key in self.partitions and key[0] not in self.doomed:
@@ -237,15 +243,17 @@ class ClusterOracle(Oracle):
         for node_id, state in zip(replicas[1:], others, strict=True):
             if differing_keys := [key for key, _ in state.items() ^ first_state.items() if key.startswith(prefix)]:
                 key = min(differing_keys)
-                raise broken(f"{topic}-{index}: brokers {replicas[0]} and {node_id} would load different values for {key!r}")
+                raise InvariantBroken(
+                    f"{topic}-{index}: brokers {replicas[0]} and {node_id} would load different values for {key!r}"
+                )
 
-    def _check_final_records(self, key: Key, records: Mapping[int, bytes], start: int) -> None:
+    def _check_final_records(self, key: PartitionKey, records: Mapping[int, bytes], start: int) -> None:
         partition, where = self.partition(*key), self.where(*key)
         for offset, value in list(partition.known.items()):
             if offset >= start and records.get(offset) != value:
                 if not self.forgiving:
                     actual = records.get(offset, b"nothing")[:32]
-                    raise broken(f"{where}: {value[:32]!r} was committed at {offset}, at the end there is {actual!r}")
+                    raise InvariantBroken(f"{where}: {value[:32]!r} was committed at {offset}, at the end there is {actual!r}")
                 self._lose(key, offset)
         if not self.forgiving:
             self.check_places(where, records)  # No duplicates, and each producer's records are in order.

@@ -3,7 +3,7 @@
 A client that reads from the start to the end in less than `delete.retention.ms` must get the newest acknowledged value of every
 key, and none of a deleted key. That is all a compacted topic guarantees, so `audit` does not compare its replicas: each compacts
 its own copy at its own time. The methods are generators that yield the steps they wait for (see `script`), such as
-`self.asked(request)`, which gives the response. `broken` builds the exception for a violated invariant.
+`self.send_request(request)`, which gives the response.
 """
 
 from collections.abc import Sequence
@@ -18,7 +18,7 @@ from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.oracle import Oracle, broken
+from simulation.oracle import InvariantBroken, Oracle
 from simulation.replicas import COMPACTED
 from simulation.script import RETRY_MS, CheckedClient, Script
 from simulation.world import Simulation
@@ -87,14 +87,16 @@ class CompactedTopic(CheckedClient):
             if leader is not None:
                 data = PartitionProduceData(index=0, records=build_batch([Record(0, self.wall_ms, key, value)]))
                 topic = TopicProduceData(topic_id=self._topic_id, partition_data=[data])
-                response = yield self.asked(ProduceRequest(acks=-1, timeout_ms=10_000, topic_data=[topic]), host=leader.host)
+                response = yield self.send_request(
+                    ProduceRequest(acks=-1, timeout_ms=10_000, topic_data=[topic]), host=leader.host
+                )
                 if isinstance(response, ProduceResponse):
                     result = response.responses[0].partition_responses[0]
                     code = error_of(result.error_code)
                     if code is ErrorCode.NONE:
                         return result.base_offset
                     if code not in RETRIABLE:
-                        raise broken(f"{COMPACTED}: a produce ended in {code.name}: {result.error_message}")
+                        raise InvariantBroken(f"{COMPACTED}: a produce ended in {code.name}: {result.error_message}")
                 self.routes.doubt(self._topic_id, 0)  # Look the leader up again.
             yield self.sleep(*RETRY_MS)
 
@@ -114,7 +116,7 @@ class CompactedTopic(CheckedClient):
         while position <= max((record.offset for record in self._newest.values()), default=-1):
             partition = FetchPartition(partition=0, fetch_offset=position, partition_max_bytes=FETCH_BYTES)
             request = FetchRequest(max_bytes=FETCH_BYTES, topics=[FetchTopic(topic_id=self._topic_id, partitions=[partition])])
-            response = yield self.asked(request, host=host, purpose="reading")
+            response = yield self.send_request(request, host=host, purpose="reading")
             is_late = self.simulation.clock.now_ms >= deadline_ms
             data: Any = response.responses[0].partitions[0] if isinstance(response, FetchResponse) else None
             if is_late or data is None or data.error_code:
@@ -136,8 +138,8 @@ class CompactedTopic(CheckedClient):
             if key in self._in_flight or (record is not None and record.offset >= newest.offset):
                 continue
             if newest.value is not None:
-                raise broken(
+                raise InvariantBroken(
                     f"{COMPACTED}: {newest.value!r} of {key!r} was acknowledged at {newest.offset}, a reader has {record}"
                 )
             if record is not None and record.value is not None:  # The key was deleted; its tombstone itself may be gone.
-                raise broken(f"{COMPACTED}: {key!r} was deleted at {newest.offset}, and a reader still has {record}")
+                raise InvariantBroken(f"{COMPACTED}: {key!r} was deleted at {newest.offset}, and a reader still has {record}")

@@ -2,9 +2,8 @@
 
 It reports every response to the oracle, which checks it. The methods are generators that yield the steps they wait for (see
 `script`). Like Kafka's clients, it reads and commits over separate connections, reads from the leaders, and finds a coordinator
-that has moved without rejoining. Partitions without a committed offset are read from the start. `self.asked(request)` is the
-step that sends a request, `routes.doubt` marks a cached leader as stale, and `broken` builds the exception for a violated
-invariant. `doing` and `note` only describe the client in the run's trace and reports.
+that has moved without rejoining. Partitions without a committed offset are read from the start. `routes.doubt` marks a cached
+leader as stale. `doing` and `note` only describe the client in the run's trace and reports.
 """
 
 from collections.abc import Sequence
@@ -38,7 +37,7 @@ from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGr
 from tinykraft_wire.record.batch import check_crc, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.oracle import Oracle, broken
+from simulation.oracle import InvariantBroken, Oracle
 from simulation.routes import NO_EPOCH, Leader
 from simulation.script import RETRY_MS, CheckedClient, Script, all_of
 from simulation.world import Simulation
@@ -120,7 +119,7 @@ class Consumer(CheckedClient):
             self.coordinator = yield from self.coordinator_of(self.group)
         outcome = None
         if self.coordinator is not None:
-            outcome = yield self.asked(request, version_max=version_max, host=self.coordinator)
+            outcome = yield self.send_request(request, version_max=version_max, host=self.coordinator)
         self.doing = "nothing"
         if outcome is not None and not isinstance(outcome, Exception):
             return outcome
@@ -145,7 +144,7 @@ class Consumer(CheckedClient):
                 return False
         if error in REJOIN | RETRIABLE:
             raise Rejoin(f"{what}: {error.name}")
-        raise broken(f"{self.name}: {what} ended in {error.name}")
+        raise InvariantBroken(f"{self.name}: {what} ended in {error.name}")
 
     def _join(self) -> Script:
         lookup = FindCoordinatorRequest(key_type=0, coordinator_keys=[self.group])  # Type 0 is a group.
@@ -243,7 +242,7 @@ class Consumer(CheckedClient):
             for key, leader in leaders.items()
         }
         steps = [
-            self.asked(self._request(leaders), version_max=self.version_max, host=host, purpose="reading")
+            self.send_request(self._request(leaders), version_max=self.version_max, host=host, purpose="reading")
             for host, leaders in leaders_by_host.items()
         ]
         responses = yield all_of(steps)
@@ -294,13 +293,13 @@ class Consumer(CheckedClient):
                 self.positions[key] = start
                 return
             if not self.oracle.machine_deaths:  # Only a power cut may shorten a log.
-                raise broken(f"{self.name}: {name}-{index} does not reach {self.positions[key]}, from where it was read")
+                raise InvariantBroken(f"{self.name}: {name}-{index} does not reach {self.positions[key]}, from where it was read")
             self.note(f"{name}-{index}: {self.positions[key]} is out of range")
             self.positions[key] = 0
             return
         if code is not ErrorCode.NONE:
             if code not in RETRIABLE:
-                raise broken(f"{self.name}: a fetch from {name}-{index} ended in {code.name}")
+                raise InvariantBroken(f"{self.name}: a fetch from {name}-{index} ended in {code.name}")
             if code in STALE_METADATA:
                 self._update_leader(name, data)
             return
@@ -310,7 +309,7 @@ class Consumer(CheckedClient):
                 check_crc(batch, header)
                 records += [record for record in iter_records(batch, header) if record.offset >= self.positions[key]]
         except KafkaError as error:
-            raise broken(
+            raise InvariantBroken(
                 f"{self.name}: what was read from {name}-{index} at {self.positions[key]} is damaged: {error}"
             ) from error
         epoch = self._request_epoch(leader)
@@ -318,7 +317,9 @@ class Consumer(CheckedClient):
         if records:
             expected = range(self.positions[key], self.positions[key] + len(records))
             if [record.offset for record in records] != list(expected):
-                raise broken(f"{self.name}: asked {name}-{index} from {expected.start}, got {[r.offset for r in records]}")
+                raise InvariantBroken(
+                    f"{self.name}: asked {name}-{index} from {expected.start}, got {[r.offset for r in records]}"
+                )
             self.positions[key] = records[-1].offset + 1
             self._uncommitted.add(key)
             self.note(f"{name}-{index}: read up to {self.positions[key]} of {data.high_watermark}")

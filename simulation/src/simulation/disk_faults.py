@@ -100,5 +100,5 @@ def is_excused(reason: str) -> bool:
 def occurrences(hosts: Iterable[Host]) -> Counter[str]:
     found: Counter[str] = Counter()
     for host in hosts:
-        found.update(host.storage.occurred)
+        found.update(host.storage.event_counts)
     return found

@@ -20,7 +20,7 @@ from tinykraft_wire.record.records import Record, iter_records
 PARTITION_DIRECTORY = re.compile(r".+-[0-9]+")  # <topic>-<partition index>
 IDENTITY = re.compile(r"version: 0\ntopic_id: ([A-Za-z0-9_-]{22})")  # the content of a `partition.metadata` file
 OFFSETS_TOPIC = "__consumer_offsets"
-Key = tuple[UUID, int]  # identifies a partition: its topic id and index
+PartitionKey = tuple[UUID, int]  # identifies a partition: its topic id and index
 
 
 class Contents(NamedTuple):
@@ -32,9 +32,9 @@ class Contents(NamedTuple):
     records: dict[int, Record]
 
 
-def read_partitions(files: Mapping[str, bytes], data: str) -> dict[Key, Contents]:
+def read_partitions(files: Mapping[str, bytes], data: str) -> dict[PartitionKey, Contents]:
     """Read every partition with a topic id in the log directory `data`. Directories renamed for deletion are skipped."""
-    found: dict[Key, Contents] = {}
+    found: dict[PartitionKey, Contents] = {}
     directories: dict[str, dict[str, bytes]] = {}
     for path, content in files.items():
         parts = path.removeprefix(f"{data}/").split("/")
@@ -76,7 +76,7 @@ def _contents(topic: str, inside: Mapping[str, bytes]) -> Contents:
     return Contents(topic, start, end, records)
 
 
-def committed_offsets(partitions: Mapping[Key, Contents]) -> dict[tuple[str, str, int], int]:
+def committed_offsets(partitions: Mapping[PartitionKey, Contents]) -> dict[tuple[str, str, int], int]:
     """The last committed offset by group, topic and partition."""
     found: dict[tuple[str, str, int], int] = {}
     for contents in partitions.values():

@@ -27,9 +27,9 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from tinykraft_wire.protocol.messages.write_txn_markers import WriteTxnMarkersRequest
 
 from simulation.audit import Audit  # reads the disks; has the committed metadata (`view`) and records (`committed`)
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.metadata_view import NOBODY  # the leader id of a partition without a leader
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
 FAULTS = ("late-requests", "fetch-in-its-name", "second-process")
@@ -113,7 +113,7 @@ class Impostors:
         if port not in PORTS or target not in self._simulation.hosts:
             return
         if source in self._must_stay_silent:
-            raise broken(f"{source}, a copy of a broker, sends requests to {target}")
+            raise InvariantBroken(f"{source}, a copy of a broker, sends requests to {target}")
         is_from_broker = source in self._simulation.hosts
         if is_from_broker and int.from_bytes(parts[0][_API_KEY]) not in NOT_REPEATED and not _has_old_marker(parts):
             ends, data = (transport.local, transport.remote), b"".join(parts)
@@ -141,7 +141,7 @@ class Impostors:
                 version = self._rng.choice((4, 12, 17))  # two with topic names, one with ids and broker epochs
                 self.fetch_as(host, key, offset, version, lasts_ms=self._rng.randint(20, 2 * WAIT_MS))
 
-    def fetch_as(self, follower: Host, key: Key, offset: int, version: int, *, lasts_ms: int = 2 * WAIT_MS) -> None:
+    def fetch_as(self, follower: Host, key: PartitionKey, offset: int, version: int, *, lasts_ms: int = 2 * WAIT_MS) -> None:
         """Send a partition's leader one Fetch with the id of a follower, on a connection that closes after `lasts_ms`."""
         partition, node_id = self._audit.view.partitions[key], follower.config.node_id
         topic = FetchTopic(topic_id=key[0]) if version >= TOPIC_IDS_SINCE else FetchTopic(topic=partition.topic)

@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.metadata_records import (
     UnregisterBrokerRecord,
 )
 
-from simulation.disk_view import OFFSETS_TOPIC, Key
+from simulation.disk_view import OFFSETS_TOPIC, PartitionKey
 
 NOBODY = -1  # the leader id of a partition without a leader
 NO_LEADER_CHANGE = -2  # the leader id in a PartitionChangeRecord that keeps the leader
@@ -66,15 +66,15 @@ class MetadataView:
     """The committed metadata, replayed from its records without the broker's code."""
 
     topics: dict[UUID, str] = field(default_factory=dict)
-    partitions: dict[Key, PartitionView] = field(default_factory=dict)
+    partitions: dict[PartitionKey, PartitionView] = field(default_factory=dict)
     brokers: dict[int, BrokerView] = field(default_factory=dict)
-    occurred: Counter[str] = field(default_factory=Counter)  # counts notable events for the run's statistics
-    joined: set[Key] = field(default_factory=set)  # partitions whose ISR has gained a member since the last check
+    event_counts: Counter[str] = field(default_factory=Counter)
+    joined: set[PartitionKey] = field(default_factory=set)  # partitions whose ISR has gained a member since the last check
     fenced: list[int] = field(default_factory=list)  # brokers fenced since the last check
     quorum_epoch: int = 0  # the latest epoch of the quorum that is known to have a leader, committed or not
     _changing_brokers: set[int] = field(default_factory=set)  # brokers whose registration the current batch changes
     # Called with a partition's state before and after each of its records; a new one has no state before.
-    on_partition: Callable[[Key, PartitionView | None, PartitionView], None] = lambda key, before, after: None
+    on_partition: Callable[[PartitionKey, PartitionView | None, PartitionView], None] = lambda key, before, after: None
     # By the type and name of a resource, and the name of the setting.
     settings: dict[tuple[int, str, str], str] = field(default_factory=dict)
 
@@ -127,7 +127,7 @@ class MetadataView:
     def _change_broker(self, record: BrokerRegistrationChangeRecord) -> None:
         broker = self.brokers[record.broker_id]
         if record.fenced == FENCED and not broker.fenced:
-            self.occurred["broker fenced"] += 1
+            self.event_counts["broker fenced"] += 1
             self.fenced.append(record.broker_id)
             broker.times_fenced += 1
         broker.fenced = {FENCED: True, UNFENCED: False}.get(record.fenced, broker.fenced)
@@ -148,9 +148,9 @@ class MetadataView:
                 node_id in self.brokers and not self.brokers[node_id].fenced and not self.brokers[node_id].leaving
                 for node_id in lost
             ):
-                self.occurred["ISR shrink"] += 1
+                self.event_counts["ISR shrink"] += 1
             if set(isr) - set(partition.isr):
-                self.occurred["ISR expand"] += 1
+                self.event_counts["ISR expand"] += 1
         if set(isr) - set(partition.isr):
             self.joined.add((record.topic_id, record.partition_id))
         partition.isr = isr
@@ -168,14 +168,14 @@ class MetadataView:
             partition.since_ms = now_ms
 
     def _elected(self, partition: PartitionView, leader: int) -> None:  # counts an election by its type
-        self.occurred["election"] += 1
+        self.event_counts["election"] += 1
         if leader in partition.isr:
             pass  # an ordinary election has no count of its own
         elif leader in partition.elr:
-            self.occurred["election from the ELR"] += 1
+            self.event_counts["election from the ELR"] += 1
         else:
-            self.occurred["unclean election"] += 1
+            self.event_counts["unclean election"] += 1
         if partition.topic == OFFSETS_TOPIC:
-            self.occurred["coordinator move"] += 1
+            self.event_counts["coordinator move"] += 1
         elif partition.topic == TRANSACTION_STATE:
-            self.occurred["transaction coordinator move"] += 1
+            self.event_counts["transaction coordinator move"] += 1

@@ -19,7 +19,7 @@ from uuid import UUID
 from tinykraft.storage.simulated import CrashMode
 from tinykraft_wire.record.records import Record
 
-from simulation.disk_view import Contents, Key, checkpoint, committed_offsets, read_partitions
+from simulation.disk_view import Contents, PartitionKey, checkpoint, committed_offsets, read_partitions
 from simulation.world import DATA, Host
 
 NO_OFFSET = -1
@@ -32,10 +32,6 @@ RECOVERY_POINTS = f"{DATA}/recovery-point-offset-checkpoint"
 
 class InvariantBroken(AssertionError):
     """A check failed; the message says which."""
-
-
-def broken(what: str) -> InvariantBroken:
-    return InvariantBroken(what)
 
 
 @dataclass
@@ -54,7 +50,7 @@ class Partition:
     def claim(self, where: str, offset: int, value: bytes) -> None:
         known_value = self.known.setdefault(offset, value)
         if known_value != value:
-            raise broken(f"{where}: offset {offset} was {known_value!r}, and now is {value!r}")
+            raise InvariantBroken(f"{where}: offset {offset} was {known_value!r}, and now is {value!r}")
 
 
 @dataclass
@@ -93,14 +89,14 @@ class Oracle:
     """The oracle for a single broker; `ClusterOracle` overrides its stubs, and uses the arguments that it ignores."""
 
     note: Callable[[str, str], None]  # writes who did what into the event log
-    partitions: dict[Key, Partition] = field(default_factory=dict)
+    partitions: dict[PartitionKey, Partition] = field(default_factory=dict)
     topics: dict[UUID, Topic] = field(default_factory=dict)
     deleted: set[UUID] = field(default_factory=set)  # topics whose deletion was acknowledged
     doomed: set[UUID] = field(default_factory=set)  # topics whose deletion was requested
     # The offset below which records may have been deleted, by topic name and index.
     deletable: dict[tuple[str, int], int] = field(default_factory=dict)
     commits: dict[tuple[str, str, int], Commits] = field(default_factory=dict)  # by group, topic name and index
-    processed: dict[str, dict[Key, set[int]]] = field(default_factory=dict)  # the offsets read, by group and partition
+    processed: dict[str, dict[PartitionKey, set[int]]] = field(default_factory=dict)  # the offsets read, by group and partition
     idempotent: set[str] = field(default_factory=set)  # the names of the idempotent producers
     # Whether a broker may respond with outdated metadata, as in a cluster, where it learns of changes from the controller.
     responses_lag: bool = False
@@ -118,7 +114,7 @@ class Oracle:
         topic = self.topics.get(topic_id)
         return f"{topic.name if topic is not None else topic_id}-{index}"
 
-    def claim(self, key: Key, offset: int, value: bytes) -> None:
+    def claim(self, key: PartitionKey, offset: int, value: bytes) -> None:
         """Record that a response has placed a value at an offset, and check that no other value was there."""
         self.partition(*key).claim(self.where(*key), offset, value)
 
@@ -131,7 +127,7 @@ class Oracle:
             return
         partition, where = self.partition(topic_id, index), self.where(topic_id, index)
         if base_offset < 0:
-            raise broken(f"{where}: an acknowledgement names offset {base_offset}")
+            raise InvariantBroken(f"{where}: an acknowledgement names offset {base_offset}")
         for offset, value in enumerate(values, base_offset):
             self.claim((topic_id, index), offset, value)
             partition.acknowledged.add(offset)
@@ -149,10 +145,12 @@ class Oracle:
                 continue  # the batch may have been deleted since, or this replica lacks the later one too
             offset = next((offset for offset in span if records.get(offset) == values[0]), None)
             if offset is None:
-                raise broken(f"{self.where(*key)}: {values[0][:32]!r} counts as delivered, and is not before offset {span.stop}")
+                raise InvariantBroken(
+                    f"{self.where(*key)}: {values[0][:32]!r} counts as delivered, and is not before offset {span.stop}"
+                )
             self.acknowledged(topic_id, index, offset, values)
 
-    def stored(self, key: Key) -> list[tuple[int, Mapping[int, bytes]]]:
+    def stored(self, key: PartitionKey) -> list[tuple[int, Mapping[int, bytes]]]:
         """Return the log start offset and the values by offset of each replica of a partition, as they are on its disk."""
         log = read_partitions(self.host.storage.files(), DATA).get(key) if self.host is not None else None
         return [(log.start, {offset: record.value or b"" for offset, record in log.records.items()})] if log is not None else []
@@ -177,7 +175,7 @@ class Oracle:
         """Record and check a fetch response. `floor` is the high watermark known at the request, and `epoch` the leader's."""
         partition, where = self.partition(topic_id, index), self.where(topic_id, index)
         if high_watermark < floor:
-            raise broken(f"{where}: the high watermark went back from {floor} to {high_watermark}")
+            raise InvariantBroken(f"{where}: the high watermark went back from {floor} to {high_watermark}")
         partition.high_watermark = max(partition.high_watermark, high_watermark)
         if epoch != NO_EPOCH:
             epoch_key = (topic_id, index, epoch)
@@ -185,7 +183,7 @@ class Oracle:
         read_offsets = self.processed.setdefault(group, {}).setdefault((topic_id, index), set())
         for record in records:
             if record.offset >= high_watermark:
-                raise broken(f"{where}: offset {record.offset} was fetched, but the high watermark is {high_watermark}")
+                raise InvariantBroken(f"{where}: offset {record.offset} was fetched, but the high watermark is {high_watermark}")
             self.claim((topic_id, index), record.offset, record.value or b"")
             read_offsets.add(record.offset)
 
@@ -245,7 +243,7 @@ class Oracle:
         commits = self.commits.setdefault((group, topic, index), Commits())
         allowed = commits.allowed(since)
         if offset not in allowed:
-            raise broken(f"group {group} stands at {offset} in {topic}-{index}, not at one of {sorted(allowed)[-5:]}")
+            raise InvariantBroken(f"group {group} stands at {offset} in {topic}-{index}, not at one of {sorted(allowed)[-5:]}")
 
     def topic_made(self, topic_id: UUID, topic: Topic) -> None:
         self.topics[topic_id] = topic
@@ -266,12 +264,12 @@ class Oracle:
                 continue
             name = self.topics[topic_id].name
             if topic_id not in found:
-                raise broken(f"topic {name} ({topic_id}) was made, and is gone")
+                raise InvariantBroken(f"topic {name} ({topic_id}) was made, and is gone")
             _, listed_count = found[topic_id]
             if listed_count < count:
-                raise broken(f"topic {name} has {listed_count} partitions, {count} were made")
+                raise InvariantBroken(f"topic {name} has {listed_count} partitions, {count} were made")
         for topic_id in deleted & found.keys():
-            raise broken(f"topic {found[topic_id][0]} ({topic_id}) was deleted, and is back")
+            raise InvariantBroken(f"topic {found[topic_id][0]} ({topic_id}) was deleted, and is back")
 
     def crashes(self, host: Host, mode: CrashMode) -> None:
         """Before a power cut, record which data must survive it."""
@@ -324,12 +322,14 @@ class Oracle:
         """Check that the log has all known records, or, after a power cut, a prefix with all durable ones."""
         end = contents.end
         if end < partition.durable_end:
-            raise broken(f"{where}: it ends at {end}, everything below {partition.durable_end} was durable")
+            raise InvariantBroken(f"{where}: it ends at {end}, everything below {partition.durable_end} was durable")
         if end < partition.high_watermark and not self.machine_died:
-            raise broken(f"{where}: it ends at {end}, the high watermark was {partition.high_watermark}")
+            raise InvariantBroken(f"{where}: it ends at {end}, the high watermark was {partition.high_watermark}")
         lost_offsets = {offset for offset in partition.known if offset >= end}
         if lost_offsets and not self.machine_died:
-            raise broken(f"{where}: it ends at {end}, but {partition.known[min(lost_offsets)]!r} stood at {min(lost_offsets)}")
+            raise InvariantBroken(
+                f"{where}: it ends at {end}, but {partition.known[min(lost_offsets)]!r} stood at {min(lost_offsets)}"
+            )
         # The power cut was allowed to lose these records, so forget that they were acknowledged or read.
         partition.reused |= set(range(end, max(lost_offsets, default=-1) + 1))
         for offset in sorted(lost_offsets):
@@ -344,7 +344,7 @@ class Oracle:
                 continue
             record = contents.records.get(offset)
             if record is None or record.value != value:
-                raise broken(f"{where}: {value!r} stood at {offset}, the disk has {record and record.value!r}")
+                raise InvariantBroken(f"{where}: {value!r} stood at {offset}, the disk has {record and record.value!r}")
         partition.high_watermark = min(partition.high_watermark, end)
 
     def check_places(self, where: str, records: Mapping[int, bytes]) -> None:
@@ -358,11 +358,13 @@ class Oracle:
                 continue
             if value in first_offsets:
                 if producer in self.idempotent:
-                    raise broken(f"{where}: {value[:32]!r} stands at {first_offsets[value]} and again at {offset}")
+                    raise InvariantBroken(f"{where}: {value[:32]!r} stands at {first_offsets[value]} and again at {offset}")
                 continue  # the retry of a producer that is not idempotent may write a duplicate
             first_offsets[value] = offset
             if int(number) < last_numbers.get(producer, -1):
-                raise broken(f"{where}: {value[:32]!r} stands behind number {last_numbers[producer]} of the same producer")
+                raise InvariantBroken(
+                    f"{where}: {value[:32]!r} stands behind number {last_numbers[producer]} of the same producer"
+                )
             last_numbers[producer] = int(number)
 
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:

@@ -24,7 +24,7 @@ from tinykraft_wire.protocol.messages.produce import (
 )
 from tinykraft_wire.record.builder import RecordBatchBuilder
 
-from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
+from simulation.oracle import InvariantBroken, Oracle
 from simulation.script import RETRY_MS, CheckedClient, Script, Step, all_of
 from simulation.world import Simulation
 
@@ -110,7 +110,7 @@ class Lane:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
         response, code = yield from self.producer.retried(f"{self.name} wants an id", lambda: request, lambda r: r.error_code)
         if code is not ErrorCode.NONE:
-            raise broken(f"{self.name}: InitProducerId ended in {code.name}")
+            raise InvariantBroken(f"{self.name}: InitProducerId ended in {code.name}")
         self.identity = (response.producer_id, response.producer_epoch)
         self.next_sequence = 0
 
@@ -146,7 +146,7 @@ class Lane:
                 continue
             if code in LOST_STATE and position == 0:  # all earlier batches were acknowledged, so the broker has lost them
                 if not producer.oracle.machine_deaths:  # only a power cut may make a broker forget batches
-                    raise broken(f"{self.name}: {code.name}, though no batch before this one was lost")
+                    raise InvariantBroken(f"{self.name}: {code.name}, though no batch before this one was lost")
                 producer.note(f"{self.name}: {code.name}, a new identity")
                 yield from self._restart_sequences(window)
             elif position < delivered:
@@ -171,7 +171,7 @@ class Lane:
                 resume(outcome)
 
             if all(map(_is_success, arrived)):
-                producer.asked(self._request(batch), version_max=producer.version_max, host=host)(done)
+                producer.send_request(self._request(batch), version_max=producer.version_max, host=host)(done)
             else:
                 resume(None)
 
@@ -236,7 +236,7 @@ class Lane:
             if producer.idempotent and response.base_offset == batch.stood_at:
                 producer.duplicates += 1
         elif code not in RETRIABLE | LOST_STATE:
-            raise broken(f"{self.name}: a produce ended in {code.name}: {response.error_message}")
+            raise InvariantBroken(f"{self.name}: a produce ended in {code.name}: {response.error_message}")
         else:
             producer.note(f"{self.name}: {code.name}")
             producer.refused[code] = producer.refused.get(code, 0) + 1

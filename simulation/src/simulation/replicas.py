@@ -20,7 +20,7 @@ from tinykraft_wire.record.batch import BatchHeader, Buffer, crc_is_right, iter_
 from tinykraft_wire.record.markers import read_marker
 from tinykraft_wire.record.records import iter_records
 
-from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, Key, follows  # a Key is (topic id, partition index)
+from simulation.disk_view import IDENTITY, PARTITION_DIRECTORY, PartitionKey, follows
 from simulation.world import DATA
 
 COMPACTED = "compacted"  # this topic is not read here, because the module `compacted` checks it
@@ -206,7 +206,7 @@ class LogView:
 class Change(NamedTuple):
     """The changes in one log since the last read. `came` lists the appended batches."""
 
-    key: Key
+    key: PartitionKey
     log: LogView
     came: list[Batch]
     cut_to: int | None  # the offset of the first truncated batch
@@ -224,8 +224,8 @@ class Disk:
 
     def __init__(self, storage: SimulatedStorage) -> None:
         self._storage = storage
-        self.logs: dict[Key, LogView] = {}
-        self._directories: dict[str, tuple[object, Key]] = {}  # by name: the directory and its partition
+        self.logs: dict[PartitionKey, LogView] = {}
+        self._directories: dict[str, tuple[object, PartitionKey]] = {}  # by name: the directory and its partition
         self._scanned_at = -1  # the disk's change counter at the last complete scan
 
     def scan(self, on_change: Callable[[Change], None], only: str | None = None) -> None:
@@ -257,7 +257,7 @@ class Disk:
             _, key = self._directories.pop(name)
             self.logs.pop(key, None)
 
-    def _identify(self, name: str, directory: Any) -> tuple[object, Key] | None:  # the directory and its partition
+    def _identify(self, name: str, directory: Any) -> tuple[object, PartitionKey] | None:  # the directory and its partition
         if not PARTITION_DIRECTORY.fullmatch(name) or name.startswith(f"{COMPACTED}-"):
             return None
         if (topic_id := topic_id_of(directory)) is None:

@@ -10,7 +10,7 @@ from uuid import UUID
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 
 NO_EPOCH = -1
 NOBODY = -1  # the node id of an unknown or missing leader
@@ -27,8 +27,8 @@ class Routes:
     def __init__(self, told_leader: Callable[[UUID, int, int, int], None] = lambda *arguments: None) -> None:
         self._told_leader = told_leader
         self._hosts: dict[int, str] = {}
-        self._leaders: dict[Key, tuple[int, int]] = {}  # the leader's node id and epoch
-        self._stale: set[Key] = set()  # partitions whose known leader turned out to be wrong
+        self._leaders: dict[PartitionKey, tuple[int, int]] = {}  # the leader's node id and epoch
+        self._stale: set[PartitionKey] = set()  # partitions whose known leader turned out to be wrong
 
     def host(self, node_id: int) -> str | None:
         return self._hosts.get(node_id)

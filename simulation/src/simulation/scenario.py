@@ -199,7 +199,7 @@ class Scenario:
         """Run everything. Raises InvariantBroken if a check fails."""
         try:
             self._run()
-            if careless := [host.name for host in self.hosts if host.storage.occurred[STILL_OPEN]]:
+            if careless := [host.name for host in self.hosts if host.storage.event_counts[STILL_OPEN]]:
                 raise InvariantBroken(f"{careless[0]} tried to remove, rename or replace a file, but {STILL_OPEN}")
         except InvariantBroken as error:
             raise InvariantBroken(f"{error}\n{self.simulation.trace.tail}\n\nreplay it: {self.replay_command}") from error
@@ -210,9 +210,9 @@ class Scenario:
         if self.compacted is not None:
             occurrences["compacted topic read"] = self.compacted.readings
         if self.application is not None:
-            occurrences |= +self.application.history.occurred  # unary plus drops the zero counts
+            occurrences |= +self.application.history.event_counts  # unary plus drops the zero counts
         if self.team is not None:
-            occurrences |= +self.team.occurred
+            occurrences |= +self.team.event_counts
         occurrences["duplicate answered as one"] = sum(producer.duplicates for producer in self.producers)
         if implied := sum(producer.implied for producer in self.producers):
             occurrences["batch acknowledged by a later one"] = implied
@@ -246,7 +246,7 @@ class Scenario:
 
     def _has_enough(self) -> bool:  # whether the run has done enough work for its checks to mean something
         if self.application is not None:
-            return self.application.history.occurred["transaction committed"] >= transaction_kinds.COMMITS_MIN
+            return self.application.history.event_counts["transaction committed"] >= transaction_kinds.COMMITS_MIN
         if self.team is not None:
             return self.admin_is_done and self.team.has_enough
         return self.acknowledged >= self.under_test.acknowledged_min

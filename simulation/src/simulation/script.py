@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, Creat
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 
-from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
+from simulation.oracle import InvariantBroken, Oracle
 from simulation.routes import Leader, Routes
 from simulation.world import PORT, Simulation
 
@@ -122,7 +122,9 @@ class Client:
         duration = self.rng.randint(first_ms, last_ms if last_ms is not None else first_ms)
         return lambda resume: self.simulation.later(duration, lambda: resume(None))
 
-    def asked(self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = "") -> Step:
+    def send_request(
+        self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = ""
+    ) -> Step:
         """Return a step that sends a request. Its outcome is the response, or a RequestFailed."""
         connection = self.to(host or self.host, purpose)
 
@@ -147,7 +149,7 @@ class Client:
         """Repeat a request until its error (`code_of`) is neither retriable nor in `also`; returns the response and the error."""
         while True:
             self.doing = what
-            outcome = yield self.asked(request())
+            outcome = yield self.send_request(request())
             if isinstance(outcome, Response):
                 code = error_of(code_of(outcome))
                 if code not in RETRIABLE | also:
@@ -156,7 +158,7 @@ class Client:
                 self.note(f"{what}: {code.name}")
                 self.ask_another()
             elif not isinstance(outcome, RequestFailed):
-                raise broken(f"{what}: the outcome is {outcome!r}")
+                raise InvariantBroken(f"{what}: the outcome is {outcome!r}")
             yield self.sleep(*RETRY_MS)
 
     def leader_of(self, topic_id: UUID, index: int) -> Generator[Step, Any, Leader | None]:
@@ -175,7 +177,7 @@ class Client:
             yield self.sleep(*RETRY_MS)
             return
         self._refreshing = True
-        response = yield self.asked(MetadataRequest(topics=None), host=self.rng.choice(self.brokers))
+        response = yield self.send_request(MetadataRequest(topics=None), host=self.rng.choice(self.brokers))
         self._refreshing = False
         if isinstance(response, MetadataResponse):
             self.routes.learn(response)
@@ -183,7 +185,7 @@ class Client:
     def coordinator_of(self, group: str, key_type: int = GROUP_KEY) -> Generator[Step, Any, str | None]:
         """The host of the coordinator of a group or a transactional id, if any broker reports one now."""
         request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=[group])
-        response = yield self.asked(request)
+        response = yield self.send_request(request)
         if not isinstance(response, FindCoordinatorResponse):
             return None
         coordinator = response.coordinators[0]
@@ -214,7 +216,7 @@ class Client:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False)
         response, code = yield from self.retried(f"the id of {name}", lambda: request, lambda r: r.topics[0].error_code)
         if code is not ErrorCode.NONE:
-            raise broken(f"topic {name} exists, and its id is answered with {code.name}")
+            raise InvariantBroken(f"topic {name} exists, and its id is answered with {code.name}")
         return response.topics[0].topic_id
 
 
@@ -226,9 +228,11 @@ class CheckedClient(Client):
         self.oracle = oracle
         self.routes = Routes(oracle.told_leader)
 
-    def asked(self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = "") -> Step:
+    def send_request(
+        self, request: Request, *, version_max: int | None = None, host: str | None = None, purpose: str = ""
+    ) -> Step:
         """Return a step that sends a request. A response in flight during a power cut guarantees nothing, and counts as lost."""
-        step = super().asked(request, version_max=version_max, host=host, purpose=purpose)
+        step = super().send_request(request, version_max=version_max, host=host, purpose=purpose)
 
         def start(resume: Callable[[Any], None]) -> None:
             deaths = self.oracle.machine_deaths  # the number of power cuts so far

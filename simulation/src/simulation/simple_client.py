@@ -76,7 +76,7 @@ class SimpleClient(Client):
         """Retry a request at a partition's leader. Returns the partition's response, which `part` picks from the topic's."""
         while True:
             leader = yield from self.leader_of(topic_id, index)
-            response = (yield self.asked(request, host=leader.host)) if leader is not None else None
+            response = (yield self.send_request(request, host=leader.host)) if leader is not None else None
             if isinstance(response, Response) and (found := part(response.responses[0])).error_code == ErrorCode.NONE:  # type: ignore[attr-defined]
                 return found
             self.routes.doubt(topic_id, index)  # marks the cached leader as stale

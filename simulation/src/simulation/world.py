@@ -155,9 +155,9 @@ class Host:
         """Give the machine an empty disk while its broker is down. In a cluster, `Audit.replace_disk` calls this."""
         assert self.broker is None, "the broker must be down"
         self._note("gets an empty disk")
-        occurred, self.storage = self.storage.occurred, SimulatedStorage(self.clock)
+        event_counts, self.storage = self.storage.event_counts, SimulatedStorage(self.clock)
         self.storage.has_windows_rules = True
-        self.storage.occurred.update(occurred)
+        self.storage.event_counts.update(event_counts)
 
     def die_within(self, operations: int, mode: CrashMode = "process") -> None:
         """Crash during a disk operation, after this many others."""

@@ -39,7 +39,7 @@ class NodeDied(BaseException):
 
 FSYNC_DELAY_MS, READ_DELAY_MS = 2, 1
 OPEN_FILES_MAX = 512
-# A call of `fsync_soon` that waits for others at least this long is counted in `occurred`.
+# A call of `fsync_soon` that waits for others at least this long is counted in `event_counts`.
 LONG_QUEUE_MS = 1000
 STILL_OPEN = "the node itself still has the file open"
 
@@ -60,7 +60,7 @@ class SimulatedStorage:
     Faults: `capacity_bytes` (appends beyond it are partly written, cut off again, and end in ENOSPC), `fail_fsync`
     (every fsync fails with `fsync_errno` and makes nothing durable), `fail_writes` (every write fails with EIO), `fail_reads` (of
     some bytes of a file), `delay_fsyncs` (as if others were queued before them), `descriptors_max` (how many files may be open:
-    EMFILE beyond that, also when `fsync_soon` duplicates one), `hold_files`. `occurred` counts the effects of the last four.
+    EMFILE beyond that, also when `fsync_soon` duplicates one), `hold_files`. `event_counts` counts the effects of the last four.
     """
 
     has_windows_rules = False  # The simulation's hosts and the broker's unit tests set it.
@@ -76,7 +76,7 @@ class SimulatedStorage:
         self.on_exhausted: Callable[[], bool] = lambda: False
         self.descriptors_max: int | None = None
         self.descriptors = 0
-        self.occurred: Counter[str] = Counter()  # how often each notable event happened, by its description
+        self.event_counts: Counter[str] = Counter()  # how often each notable event happened, by its description
         self._root = Directory()
         self.capacity_bytes = capacity_bytes
         self.used_bytes = 0
@@ -98,17 +98,17 @@ class SimulatedStorage:
     def _need_descriptor(self, path: str) -> None:
         """Ensure that a descriptor is free; log files are closed when there is none."""
         while self.descriptors_max is not None and self.descriptors >= self.descriptors_max:
-            self.occurred["no descriptor"] += 1
+            self.event_counts["no descriptor"] += 1
             if not self.on_exhausted():
                 raise OSError(errno.EMFILE, "too many open files in the simulation", path)
 
     def _need_closed(self, node: Node | None, path: str) -> None:
         """Refuse to remove, rename or replace an open file, or a directory with one below it."""
         if self.has_windows_rules and any(inode.handles for inode in _inodes(node)):
-            self.occurred[STILL_OPEN] += 1
+            self.event_counts[STILL_OPEN] += 1
             raise PermissionError(errno.EACCES, STILL_OPEN, path)
         if self._held.intersection(_inodes(node)):
-            self.occurred["file in use"] += 1
+            self.event_counts["file in use"] += 1
             raise InUseError(errno.EACCES, "held by a simulated scanner", path)
 
     def open(self, path: str) -> SimulatedFile:
@@ -135,7 +135,7 @@ class SimulatedStorage:
         """Return bytes of a file, or raise ReadError if one of them is on a bad sector."""
         bad, end = inode.unreadable, min(end, len(inode.content))
         if max(start, bad.start) < min(end, bad.stop):
-            self.occurred["read error"] += 1
+            self.event_counts["read error"] += 1
             raise ReadError(errno.EIO, "simulated read error", path)
         return bytes(inode.content[start:end])
 
@@ -260,7 +260,7 @@ class SimulatedStorage:
         def finish() -> None:
             if self.incarnation != incarnation:
                 return
-            self.occurred["read from the disk"] += 1
+            self.event_counts["read from the disk"] += 1
             failure = None
             try:
                 self.read_from(inode, position, position + length, path)
@@ -350,7 +350,7 @@ class SimulatedStorage:
         waiting, count = self._fsyncs[lane]
         self._fsyncs[lane] = Fsyncs(waiting + 1, count)
         dirty = sum(inode.is_dirty for inode, _ in synced) + sum(bool(directory.operations) for directory in found)
-        self.occurred["fsync behind a long queue"] += self._fsyncs_end_ms[lane] >= self._clock.monotonic_ms() + LONG_QUEUE_MS
+        self.event_counts["fsync behind a long queue"] += self._fsyncs_end_ms[lane] >= self._clock.monotonic_ms() + LONG_QUEUE_MS
         self.delay_fsyncs(max(1, dirty) * self.fsync_delay_ms, lane)
         self._clock.call_at(self._fsyncs_end_ms[lane], finish)
 

@@ -80,9 +80,9 @@ def test_nothing_is_read_for_a_client_that_does_not_read(stage: Stage) -> None:
     stage.client.transport.pause_reading()
     transfer = stage.send(b"head", stage.slice(0, len(CONTENT)))
     stage.settle()
-    reads, progress = stage.storage.occurred["read from the disk"], transfer.progress_ms
+    reads, progress = stage.storage.event_counts["read from the disk"], transfer.progress_ms
     stage.settle()
-    assert stage.storage.occurred["read from the disk"] == reads == 1
+    assert stage.storage.event_counts["read from the disk"] == reads == 1
     assert transfer.progress_ms == progress < stage.clock.now_ms - 60_000
     assert stage.server.transport.get_write_buffer_size() <= HIGH_WATER_BYTES
     assert stage.ended == []

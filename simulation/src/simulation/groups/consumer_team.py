@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from uuid import UUID
 
 from simulation.admin import Admin
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.groups.members import GROUP, ClassicMember, ConsumerMember, GroupContext, Member, Subscription
 from simulation.groups.ownership import Ownership
 from simulation.groups.team import PLACES, Team
@@ -39,7 +39,7 @@ class ConsumerTeam(Team[Member]):
         self.instance_ids = [f"instance-{place}" if self.rng.random() < STATIC else None for place in range(PLACES)]
         self.subscriptions: Sequence[Subscription] = SUBSCRIPTIONS
         # `on_delicate` times a fault to hit a member's critical step. It is replaced later, so the lambda looks it up each time.
-        self._context = GroupContext(self, {}, self.ownership, self.occurred, lambda: self.on_delicate())  # noqa: PLW0108
+        self._context = GroupContext(self, {}, self.ownership, self.event_counts, lambda: self.on_delicate())  # noqa: PLW0108
         # A topic that only the regular expression matches, and that is deleted again.
         self._temporary_topic: UUID | None = None
 
@@ -97,10 +97,10 @@ class ConsumerTeam(Team[Member]):
 
     @property
     def has_enough(self) -> bool:  # whether the run has written enough to end
-        return self.source.written >= RECORDS_MIN
+        return self.producer.written >= RECORDS_MIN
 
     def _settle(self) -> Script:
-        self.source.stopping = True  # `source` is the producer
+        self.producer.stopping = True
         for member in self.living:
             if isinstance(member, ConsumerMember):
                 member.clings = False  # from now on it gives up revoked partitions
@@ -109,8 +109,8 @@ class ConsumerTeam(Team[Member]):
 
     def unsettled(self) -> str | None:
         """Describe why the partitions are not yet distributed among the running members, or return None."""
-        owned: set[Key] = set()
-        wanted: set[Key] = set()
+        owned: set[PartitionKey] = set()
+        wanted: set[PartitionKey] = set()
         for member in (*self.members, *self.living):
             if member.leaving or member.left or member.lease_ms <= self.simulation.clock.now_ms:
                 return f"{member.name} is no member, and waits for {member.doing}"
@@ -123,7 +123,7 @@ class ConsumerTeam(Team[Member]):
             wanted |= subscribed
         return f"{self.oracle.where(*min(wanted - owned))} has no owner" if wanted - owned else None
 
-    def _partitions_of(self, subscription: Subscription) -> set[Key]:
+    def _partitions_of(self, subscription: Subscription) -> set[PartitionKey]:
         """List the subscribed partitions. Use the brokers' metadata, as a late request may have recreated a deleted topic."""
         images = [host.broker.metadata.image for host in self.hosts if host.broker is not None]
         topics = max(images, key=lambda image: image.offset).topics if images else {}
@@ -135,11 +135,11 @@ class ConsumerTeam(Team[Member]):
         }
 
     def _unread(self) -> str | None:
-        if self.source.unanswered:
+        if self.producer.unanswered:
             return "the source has batches without an answer"
         missed = self.oracle.missed(GROUP, [self.topic_id])
         return f"group {GROUP} has not got {missed[0]} and {len(missed) - 1} more" if missed else None
 
     def check_end(self) -> None:  # only adds statistics: `ownership` checks during the run
-        self.occurred["partition handed over"] = self.ownership.hand_overs
-        self.occurred["member superseded"] = self.ownership.supersessions
+        self.event_counts["partition handed over"] = self.ownership.hand_overs
+        self.event_counts["member superseded"] = self.ownership.supersessions

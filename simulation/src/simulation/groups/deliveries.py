@@ -21,7 +21,7 @@ from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
 from simulation.groups.kinds import DELIVERY_LIMIT, LOCK_MS
 from simulation.groups.process import REQUEST_TIMEOUT_MS
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 
 SERVED_WITHIN_MS = REQUEST_TIMEOUT_MS + 500  # the longest time after sending at which a broker may still serve a fetch
 FINAL = (AcknowledgeType.ACCEPT, AcknowledgeType.REJECT)
@@ -75,12 +75,12 @@ class Fetch:
 class Deliveries:
     """Records and checks every delivery of a share group's records, and its acknowledgement.
 
-    `deleted_below(index)` is the offset below which an admin may have deleted records. `occurred` counts notable events.
+    `deleted_below(index)` is the offset below which an admin may have deleted records.
     """
 
-    def __init__(self, topic: str, occurred: Counter[str], deleted_below: Callable[[int], int]) -> None:
+    def __init__(self, topic: str, event_counts: Counter[str], deleted_below: Callable[[int], int]) -> None:
         self._topic = topic
-        self._occurred = occurred
+        self._event_counts = event_counts
         self._deleted_below = deleted_below
         self.fates: dict[tuple[int, int], Fate] = {}  # by partition and offset
         self.unanswered: list[Fetch] = []  # fetches that are in flight, or whose response was lost
@@ -109,15 +109,15 @@ class Deliveries:
         history, where = self._history_of(hold), self._where(hold)
         count_max = min(self.most_deliveries(hold.index, hold.offset, hold.written_ms or 0), DELIVERY_LIMIT)
         if not 1 <= hold.count <= count_max:
-            raise broken(f"{where} has the delivery count {hold.count}, and can have been delivered {count_max} times")
+            raise InvariantBroken(f"{where} has the delivery count {hold.count}, and can have been delivered {count_max} times")
         for promise in history.promises:
             self._check_kept(promise, hold)
-        self._occurred["record delivered again"] += bool(history.holds)
-        self._occurred["record taken over within its lock"] += any(
+        self._event_counts["record delivered again"] += bool(history.holds)
+        self._event_counts["record taken over within its lock"] += any(
             other.member != hold.member and other.epoch == hold.epoch and hold.since_ms < other.locked_until_ms
             for other in history.holds
         )
-        self._occurred["last delivery"] += hold.count == DELIVERY_LIMIT
+        self._event_counts["last delivery"] += hold.count == DELIVERY_LIMIT
         history.holds.append(hold)
 
     def _check_kept(self, promise: Promise, hold: Hold) -> None:
@@ -129,9 +129,9 @@ class Deliveries:
             return  # by leader epoch and then by time, the delivery may have come before the confirmation
         confirmation = f"{promised_hold.member}'s {promise.verdict.name} of delivery {promised_hold.count} was confirmed"
         if promise.verdict in FINAL:
-            raise broken(f"{self._where(hold)} is delivered again, to {hold.member}, after {confirmation}")
+            raise InvariantBroken(f"{self._where(hold)} is delivered again, to {hold.member}, after {confirmation}")
         if hold.count <= promised_hold.count:
-            raise broken(f"{self._where(hold)} has the delivery count {hold.count} after {confirmation}")
+            raise InvariantBroken(f"{self._where(hold)} has the delivery count {hold.count} after {confirmation}")
 
     def goes_on(self, hold: Hold, until_ms: int) -> None:
         """Record that the holder's session was still alive at `until_ms`, and check that nobody else held the record."""
@@ -142,7 +142,7 @@ class Deliveries:
         for other in self._history_of(hold).holds:
             overlap = max(hold.since_ms, other.since_ms) < min(hold.until_ms, other.until_ms)
             if other is not hold and overlap and other.epoch == hold.epoch is not None:  # both in the same, known leader epoch
-                raise broken(f"{self._where(hold)} has two holders: {other.member} and {hold.member}")
+                raise InvariantBroken(f"{self._where(hold)} has two holders: {other.member} and {hold.member}")
 
     def sent(self, hold: Hold, verdict: AcknowledgeType) -> None:  # records that an acknowledgement was sent
         self._history_of(hold).finishes += verdict in FINAL
@@ -157,11 +157,13 @@ class Deliveries:
             self._history_of(hold).finishes -= verdict in FINAL
         if all(self.is_certain(hold, now_ms) for hold in verdicts):
             hold = next(iter(verdicts))
-            raise broken(f"{hold.member} holds {self._where(hold)} for {hold.locked_until_ms - now_ms} ms more, and is refused")
+            raise InvariantBroken(
+                f"{hold.member} holds {self._where(hold)} for {hold.locked_until_ms - now_ms} ms more, and is refused"
+            )
 
     def confirmed(self, hold: Hold, verdict: AcknowledgeType, *, sent_ms: int, now_ms: int) -> None:
         """Record a confirmed acknowledgement. A broker confirms but ignores one for a record archived at the delivery limit."""
-        self._occurred[f"{verdict.name} confirmed"] += 1
+        self._event_counts[f"{verdict.name} confirmed"] += 1
         is_certain = self.is_certain(hold, now_ms)
         if verdict is AcknowledgeType.RENEW:
             hold.locked_until_ms = sent_ms + LOCK_MS if is_certain else hold.locked_until_ms
@@ -184,6 +186,8 @@ class Deliveries:
         if history.finishes or offset < self._deleted_below(index):
             return
         if (count_max := self.most_deliveries(index, offset, written_ms, passed_ms)) < DELIVERY_LIMIT:
-            raise broken(f"{self._topic}-{index}@{offset} is lost: nobody has acknowledged it, in at most {count_max} deliveries")
+            raise InvariantBroken(
+                f"{self._topic}-{index}@{offset} is lost: nobody has acknowledged it, in at most {count_max} deliveries"
+            )
         is_seen = any(hold.count == DELIVERY_LIMIT for hold in history.holds)
-        self._occurred["record used up" if is_seen else "record used up unseen"] += 1
+        self._event_counts["record used up" if is_seen else "record used up unseen"] += 1

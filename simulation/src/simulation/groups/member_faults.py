@@ -14,9 +14,9 @@ from simulation.groups.team import Team
 
 # The intervals between two faults of members, and between two faults of brokers.
 PAUSE_MS, BROKERS_PAUSE_MS = (200, 1400), (500, 2000)
-LASTS_MS = (200, 2 * SESSION_MS)  # the range of how long a member stalls or loses responses
+FAULT_DURATION_MS = (200, 2 * SESSION_MS)
 # Probabilities that a lossy member loses a response, and that a broker's fault is timed to hit a critical step.
-LOSES, AIMED = 0.3, 1 / 2
+RESPONSE_LOSS_RATE, AIMED = 0.3, 1 / 2
 
 
 class MemberFaults:
@@ -31,7 +31,9 @@ class MemberFaults:
             "member-dies": lambda place: team.members[place].end(),
             "member-leaves": lambda place: setattr(team.members[place], "leaving", True),
             "member-stalls": lambda place: self._for_a_while(team.members[place], "is_stalled", value=True),
-            "member-loses-responses": lambda place: self._for_a_while(team.members[place], "loses", value=LOSES),
+            "member-loses-responses": lambda place: self._for_a_while(
+                team.members[place], "response_loss_rate", value=RESPONSE_LOSS_RATE
+            ),
             "topic-grows": lambda place: team.queue_admin_job(team.grow()),
             "leaders-are-elected": lambda place: team.queue_admin_job(team.elect_preferred()),
             **team.strikes(),
@@ -54,4 +56,4 @@ class MemberFaults:
 
     def _for_a_while(self, member: Process, name: str, *, value: float) -> None:  # sets an attribute, and clears it later
         setattr(member, name, value)
-        self._simulation.later(self._rng.randint(*LASTS_MS), lambda: setattr(member, name, False))
+        self._simulation.later(self._rng.randint(*FAULT_DURATION_MS), lambda: setattr(member, name, False))

@@ -24,11 +24,11 @@ from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 
 from simulation.consumer import Consumer, Rejoin, Timeouts
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.groups.kinds import HEARTBEAT_MS, SESSION_MS
 from simulation.groups.ownership import Belief, Ownership
-from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, STATIC_LEAVE_EPOCH, Process
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, POLL_INTERVAL_MS, STATIC_LEAVE_EPOCH, Process
+from simulation.oracle import InvariantBroken
 from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 
 GROUP = "readers"
@@ -52,7 +52,7 @@ class GroupContext:
     team: CheckedClient  # the workload that runs the members
     topics: dict[str, tuple[UUID, int]]
     ownership: Ownership
-    occurred: Counter[str]  # counts notable events
+    event_counts: Counter[str]
     on_delicate: Callable[[], None]  # called before a critical step, so that a fault can be timed to hit it
     # By generation of the classic protocol: the topics that its leader has assigned.
     assigned: dict[int, object] = field(default_factory=dict)
@@ -66,7 +66,7 @@ class Member(Process, Consumer):
     def __init__(self, context: GroupContext, name: str, instance_id: str | None) -> None:
         team = context.team
         super().__init__(team.simulation, team.oracle, name, team.brokers, group=GROUP, topics=context.topics)
-        self.timeouts, self.coordinator, self.occurred = TIMEOUTS, None, context.occurred
+        self.timeouts, self.coordinator, self.event_counts = TIMEOUTS, None, context.event_counts
         self.instance_id = instance_id
         self.belief = Belief(name)
         self._context = context
@@ -88,10 +88,10 @@ class Member(Process, Consumer):
             return response
         if isinstance(request, OffsetCommitRequest):
             if any(not partition.error_code for topic in response.topics for partition in topic.partitions):
-                raise broken(f"{self.name} commits offsets after {superseded}")
-            self.occurred["a superseded member's commit is refused"] += 1
+                raise InvariantBroken(f"{self.name} commits offsets after {superseded}")
+            self.event_counts["a superseded member's commit is refused"] += 1
         elif isinstance(request, HeartbeatRequest | ConsumerGroupHeartbeatRequest) and not response.error_code:
-            raise broken(f"{self.name} is still a member after {superseded}")
+            raise InvariantBroken(f"{self.name} is still a member after {superseded}")
         return response
 
     def _confirm(self, sent_ms: int, lease_ms: int) -> None:  # the coordinator accepted the request of `sent_ms`
@@ -142,7 +142,7 @@ class ClassicMember(Member):
     def _find_positions(self, assigned: list[tuple[str, int]]) -> Script:
         self.belief.owned = {(self.topics[topic][0], index) for topic, index in assigned}
         self._confirm(self._synced_ms, self._synced_ms + SESSION_MS)
-        self.occurred["classic member assigned"] += 1
+        self.event_counts["classic member assigned"] += 1
         yield from super()._find_positions(assigned)
 
     def _send_heartbeat(self) -> Script:
@@ -163,7 +163,7 @@ class ConsumerMember(Member):
         self.subscription = subscription
         self.generation = JOIN_EPOCH
         # The coordinator's latest assignment. The member owns more than this until it has given up the revoked partitions.
-        self.assigned: set[Key] = set()
+        self.assigned: set[PartitionKey] = set()
         self.clings = False  # while this is set, the member does not give up revoked partitions
         # The heartbeat version. 0 has no regular expression, which a static member must send to clear its predecessor's.
         self._version = 1 if subscription.regex or self.rng.randrange(4) or instance_id else 0
@@ -171,7 +171,7 @@ class ConsumerMember(Member):
         self._assignor = self.rng.choice((None, "uniform", "range"))
         # The values last sent to the coordinator.
         self._sent_subscription: Subscription | None = None
-        self._sent_owned: set[Key] | None = None
+        self._sent_owned: set[PartitionKey] | None = None
         # The send time of the last heartbeat whose response revoked nothing. The coordinator's rebalance timeout for giving up
         # partitions cannot have started earlier, so the lease is counted from this time.
         self._last_unrevoked_ms = 0
@@ -186,25 +186,29 @@ class ConsumerMember(Member):
         while not self._has_stopped_reading:  # sends heartbeats until `_read` has ended, and then leaves the group
             pause_ms = yield from self._send_heartbeat()
             until_ms = self.now_ms + pause_ms
-            yield self.sleep(min(pause_ms, STANDING_MS))
+            yield self.sleep(min(pause_ms, POLL_INTERVAL_MS))
             while self.now_ms < until_ms and not self._has_update():
                 yield self.sleep(min(until_ms - self.now_ms, IDLE_MS))
         self.belief.let_go()
         if self.generation != JOIN_EPOCH:
             self.generation = STATIC_LEAVE_EPOCH if self.instance_id and self.rng.randrange(4) else LEAVE_EPOCH
             response = yield from self._ask("to leave", self._heartbeat(), version_max=self._version)
-            self.occurred[f"left with epoch {self.generation}"] += response is not None and not response.error_code
+            self.event_counts[f"left with epoch {self.generation}"] += response is not None and not response.error_code
         self.end("has left")
 
     def _has_update(self) -> bool:  # whether to send the next heartbeat early: to leave, or to confirm the assignment
         is_reconciled = self.belief.owned == self.assigned
-        return self._has_stopped_reading or (is_reconciled and not self.is_unsure and self._sent_owned != self.assigned)
+        return self._has_stopped_reading or (
+            is_reconciled and not self.has_failed_heartbeat and self._sent_owned != self.assigned
+        )
 
     def _heartbeat(self) -> ConsumerGroupHeartbeatRequest:
         request = ConsumerGroupHeartbeatRequest(
             group_id=GROUP, member_id=self.member_id, member_epoch=self.generation, instance_id=self.instance_id
         )
-        is_full = self.is_unsure or self.generation == JOIN_EPOCH  # send all fields after a failed heartbeat, and when joining
+        is_full = (
+            self.has_failed_heartbeat or self.generation == JOIN_EPOCH
+        )  # send all fields after a failed heartbeat, and when joining
         owned = self.belief.owned
         if is_full:
             request.rebalance_timeout_ms, request.server_assignor = TIMEOUTS.rebalance_ms, self._assignor
@@ -230,23 +234,27 @@ class ConsumerMember(Member):
             self._apply_response(response, sent_ms, owned_then)
             return response.heartbeat_interval_ms
         if response is None:
-            self.is_unsure = True
+            self.has_failed_heartbeat = True
         elif response.error_code == ErrorCode.GROUP_ID_NOT_FOUND and self.generation == JOIN_EPOCH:
-            raise broken(f"{self.name} cannot join: {response.error_message}")
+            raise InvariantBroken(f"{self.name} cannot join: {response.error_message}")
         elif response.error_code == ErrorCode.UNRELEASED_INSTANCE_ID and f"owned by {self.member_id} " in response.error_message:
-            raise broken(f"{self.name} is refused because of its own instance id")
+            raise InvariantBroken(f"{self.name} is refused because of its own instance id")
         elif self.must_join_again(error_of(response.error_code)):
             self.belief.let_go()
-            self.generation, self.assigned, self.is_unsure = JOIN_EPOCH, set(), True
+            self.generation, self.assigned, self.has_failed_heartbeat = JOIN_EPOCH, set(), True
         return self.rng.randint(*RETRY_MS)
 
-    def _apply_response(self, response: Any, sent_ms: int, owned_then: set[Key]) -> None:
+    def _apply_response(self, response: Any, sent_ms: int, owned_then: set[PartitionKey]) -> None:
         """Adopt the epoch and assignment of a successful heartbeat, and renew the lease. `owned_then` is as of `sent_ms`."""
         if response.member_epoch < max(self.generation, 1):
-            raise broken(f"{self.name}: after epoch {self.generation} it is given {response.member_epoch}")
-        if response.assignment is None and (self.is_unsure or self.generation == JOIN_EPOCH):
-            raise broken(f"{self.name}: a full heartbeat is answered without an assignment")
-        self.member_id, self.generation, self.is_unsure = response.member_id or self.member_id, response.member_epoch, False
+            raise InvariantBroken(f"{self.name}: after epoch {self.generation} it is given {response.member_epoch}")
+        if response.assignment is None and (self.has_failed_heartbeat or self.generation == JOIN_EPOCH):
+            raise InvariantBroken(f"{self.name}: a full heartbeat is answered without an assignment")
+        self.member_id, self.generation, self.has_failed_heartbeat = (
+            response.member_id or self.member_id,
+            response.member_epoch,
+            False,
+        )
         if response.assignment is not None:
             assigned = {(topic.topic_id, index) for topic in response.assignment.topic_partitions for index in topic.partitions}
             if assigned != self.assigned:
@@ -277,12 +285,12 @@ class ConsumerMember(Member):
             if self.is_unreliable and self.rng.random() < CLINGS:
                 yield self.sleep(*CLINGS_MS)
             while self.clings:
-                yield self.sleep(STANDING_MS)
+                yield self.sleep(POLL_INTERVAL_MS)
             self._context.on_delicate()
             try:
                 yield from self._commit_owned()
             finally:
-                self.occurred["partitions revoked"] += 1
+                self.event_counts["partitions revoked"] += 1
                 self.belief.owned &= self.assigned
         kept_positions = {key: self.positions[key] for key in self._readable_partitions() if key in self.positions}
         self.positions = kept_positions

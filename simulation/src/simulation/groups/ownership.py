@@ -9,8 +9,8 @@ member that is stalled or cut off may keep reading after the coordinator has rem
 
 from dataclasses import dataclass, field
 
-from simulation.disk_view import Key  # a partition: (topic id, index)
-from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
+from simulation.disk_view import PartitionKey
+from simulation.oracle import InvariantBroken, Oracle
 
 
 @dataclass(eq=False)
@@ -18,7 +18,7 @@ class Belief:
     """The partitions that one member believes it owns. `heard_ms` is when the coordinator last confirmed them."""
 
     name: str
-    owned: set[Key] = field(default_factory=set)
+    owned: set[PartitionKey] = field(default_factory=set)
     lease_ms: int = 0  # when the member's lease ends
     heard_ms: int = 0
     # Describes which partition has gone to another member without this one knowing, if any.
@@ -34,7 +34,7 @@ class Ownership:
     def __init__(self, oracle: Oracle) -> None:
         self._oracle = oracle
         self.beliefs: list[Belief] = []
-        self._last_owners: dict[Key, Belief] = {}
+        self._last_owners: dict[PartitionKey, Belief] = {}
         self.hand_overs = self.supersessions = 0  # statistics: changes of a partition's owner, and superseded members
 
     def confirmed(self, belief: Belief, *, sent_ms: int, now_ms: int, lease_ms: int) -> None:
@@ -45,7 +45,7 @@ class Ownership:
                 continue
             where = self._oracle.where(*min(both))
             if now_ms < min(lease_ms, other.lease_ms):
-                raise broken(f"{where} has two owners: {other.name} and {belief.name}")
+                raise InvariantBroken(f"{where} has two owners: {other.name} and {belief.name}")
             if other.heard_ms < sent_ms and other.superseded is None:  # this confirmation is certainly newer than the other's
                 other.superseded = f"{where} has gone to {belief.name}"
                 self.supersessions += 1

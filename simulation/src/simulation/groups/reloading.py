@@ -15,7 +15,7 @@ from tinykraft.storage.simulated_nodes import Inode
 from tinykraft_wire.record.batch import NO_PRODUCER_ID, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.world import Host
 
 # The attributes of consumer groups and share groups that are stored in records.
@@ -81,4 +81,4 @@ def _states_of(shard: Any) -> dict[str, Any]:  # by share partition: its merged 
 def _compare(where: str, running: dict[str, Any], loaded: dict[str, Any]) -> None:
     for what in running | loaded:
         if running.get(what) != loaded.get(what):
-            raise broken(f"{where} loads differently: {what} is {running.get(what)}, and would be {loaded.get(what)}")
+            raise InvariantBroken(f"{where} loads differently: {what} is {running.get(what)}, and would be {loaded.get(what)}")

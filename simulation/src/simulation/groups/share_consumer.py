@@ -14,9 +14,9 @@ from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHea
 
 from simulation.groups.deliveries import Hold
 from simulation.groups.kinds import LOCK_MS, SESSION_MS
-from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, Process
+from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, POLL_INTERVAL_MS, Process
 from simulation.groups.share_session import GROUP, JOBS, ShareContext, ShareSession
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.script import RETRY_MS, Script  # a Script is a generator; `yield` waits like `await`
 
 WORK_MS = (1, 60)  # the range of the time that processing a fetch takes
@@ -34,14 +34,14 @@ class ShareConsumer(Process):  # `Process` is a simulated client that can die, s
 
     def __init__(self, context: ShareContext, name: str, version: int) -> None:
         super().__init__(context.team.simulation, context.team.oracle, name, context.team.brokers)
-        self.group, self.occurred = GROUP, context.occurred
+        self.group, self.event_counts = GROUP, context.event_counts
         self.member_id = f"{name}-id"
         self.epoch = JOIN_EPOCH
         self.assigned: list[int] = []
         self.version = version
         self.mode = self.rng.choice(list(ShareAcquireMode)) if self.version > 1 else ShareAcquireMode.BATCH_OPTIMIZED
         # Fault scripts set these to make the member keep its records, renew their locks, or give all records the same verdict.
-        self.keeps = self.renews = False
+        self.withholds_acks = self.renews = False
         self.verdict: AcknowledgeType | None = None
         self.sessions: dict[str, ShareSession] = {}
         self._context = context
@@ -64,16 +64,16 @@ class ShareConsumer(Process):  # `Process` is a simulated client that can die, s
     def _send_heartbeat(self) -> Script:
         """Send one heartbeat, and return the milliseconds until the next."""
         request = ShareGroupHeartbeatRequest(group_id=GROUP, member_id=self.member_id, member_epoch=self.epoch)
-        if self.is_unsure or self.epoch == JOIN_EPOCH:  # unsure: a heartbeat has failed
+        if self.has_failed_heartbeat or self.epoch == JOIN_EPOCH:
             request.subscribed_topic_names = [JOBS]
         sent_ms = self.now_ms
         response = yield from self.ask_coordinator(request)
         if response is None:
-            self.is_unsure = True
+            self.has_failed_heartbeat = True
         elif not response.error_code:
             if response.member_epoch < max(self.epoch, 1):  # a member's epoch is positive, and never decreases
-                raise broken(f"{self.name}: after epoch {self.epoch} it is given {response.member_epoch}")
-            self.epoch, self.lease_ms, self.is_unsure = response.member_epoch, sent_ms + SESSION_MS, False
+                raise InvariantBroken(f"{self.name}: after epoch {self.epoch} it is given {response.member_epoch}")
+            self.epoch, self.lease_ms, self.has_failed_heartbeat = response.member_epoch, sent_ms + SESSION_MS, False
             if response.assignment is not None:
                 self.assigned = sorted(index for topic in response.assignment.topic_partitions for index in topic.partitions)
                 self.note(f"epoch {self.epoch}: partitions {self.assigned}")
@@ -113,7 +113,7 @@ class ShareConsumer(Process):  # `Process` is a simulated client that can die, s
     def _work(self, session: ShareSession) -> Script:  # processes and acknowledges the fetched records, in one of the HABITS
         behaviour = self.rng.choice(HABITS) if self.is_unreliable else "works"
         yield self.sleep(*WORK_MS)
-        yield from self._keep(session)
+        yield from self._withhold_acks(session)
         if behaviour == "hangs up":
             session.hang_up()
             return
@@ -135,10 +135,10 @@ class ShareConsumer(Process):  # `Process` is a simulated client that can die, s
         if behaviour != "puts off" or self.rng.randrange(2):
             self._choose_verdicts(session, list(session.held.values()))
 
-    def _keep(self, session: ShareSession) -> Script:  # holds the records unacknowledged while `keeps` is set
+    def _withhold_acks(self, session: ShareSession) -> Script:
         renewed_ms = self.now_ms
-        while self.keeps:
-            yield self.sleep(STANDING_MS)
+        while self.withholds_acks:
+            yield self.sleep(POLL_INTERVAL_MS)
             if self.renews and session.is_open and self.now_ms > renewed_ms + LOCK_MS // 4:
                 renewed_ms = self.now_ms
                 yield from session.renew()

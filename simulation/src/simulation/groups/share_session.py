@@ -35,7 +35,7 @@ from tinykraft_wire.record.records import Record, iter_records
 from simulation.groups.deliveries import Deliveries, Fetch, Hold
 from simulation.groups.kinds import LOCK_MS
 from simulation.groups.process import Process
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 
 GROUP, JOBS = "workers", "jobs"  # the names of the group and of its topic
@@ -57,7 +57,7 @@ class ShareContext:
     team: CheckedClient  # the workload that runs the members
     topic_id: UUID
     deliveries: Deliveries
-    occurred: Counter[str]  # counts notable events
+    event_counts: Counter[str]
     epoch_at: Callable[[str, int], int | None]
     on_record: Callable[[str, int, Record], None]
     on_delicate: Callable[[], None]
@@ -106,9 +106,9 @@ class ShareSession:
         acquired_count = sum(self._record_deliveries(data, fetch, epochs.get(data.partition_index)) for data in partitions)
         context.deliveries.unanswered.remove(fetch)
         if acquired_count and response.acquisition_lock_timeout_ms != LOCK_MS:
-            raise broken(f"{member.name} is told that locks last {response.acquisition_lock_timeout_ms} ms")
+            raise InvariantBroken(f"{member.name} is told that locks last {response.acquisition_lock_timeout_ms} ms")
         if self._mode is ShareAcquireMode.RECORD_LIMIT and acquired_count > records_max:
-            raise broken(f"{member.name} has asked for at most {records_max} records, and has got {acquired_count}")
+            raise InvariantBroken(f"{member.name} has asked for at most {records_max} records, and has got {acquired_count}")
         if not acquired_count and any(data.error_code for data in partitions):
             yield member.sleep(*RETRY_MS)
         return acquired_count > 0
@@ -163,9 +163,9 @@ class ShareSession:
 
     def _handle_error(self, what: str, index: int, code: ErrorCode) -> None:
         self._member.note(f"{what} of {JOBS}-{index}: {code.name}")
-        self._context.occurred[f"{what}: {code.name}"] += 1
+        self._context.event_counts[f"{what}: {code.name}"] += 1
         if code not in RETRIABLE:
-            raise broken(f"{self._member.name}: {what} of {JOBS}-{index} ended in {code.name}")
+            raise InvariantBroken(f"{self._member.name}: {what} of {JOBS}-{index} ended in {code.name}")
         self._member.routes.doubt(self._context.topic_id, index)  # marks the cached leader as stale
 
     def acknowledge(self, *, is_renewal: bool = False) -> Script:
@@ -232,7 +232,7 @@ class ShareSession:
                 del self.held[hold.index, hold.offset]
         if verdicts:
             member.note(", ".join(f"{verdict.name} {hold.index}@{hold.offset}" for hold, verdict in verdicts.items()))
-        response = yield member.asked(request, version_max=self._version, host=self._host, purpose="sharing")
+        response = yield member.send_request(request, version_max=self._version, host=self._host, purpose="sharing")
         if isinstance(response, Exception) or response.error_code:
             self._fail(None if isinstance(response, Exception) else error_of(response.error_code))
             return None
@@ -250,7 +250,7 @@ class ShareSession:
         }
         for index in sorted({hold.index for hold in verdicts}):
             if index not in codes:
-                raise broken(f"{member.name}: the acknowledgements of {JOBS}-{index} have no answer")
+                raise InvariantBroken(f"{member.name}: the acknowledgements of {JOBS}-{index} have no answer")
             self._record_outcome(
                 index,
                 codes[index],
@@ -262,9 +262,11 @@ class ShareSession:
 
     def _fail(self, code: ErrorCode | None) -> None:  # ends the session after an error, or with None after no response
         if code is not None:
-            self._context.occurred[code.name] += 1
+            self._context.event_counts[code.name] += 1
         if code is not None and code is not ErrorCode.SHARE_SESSION_NOT_FOUND and code not in RETRIABLE:
-            raise broken(f"{self._member.name}: epoch {self._epoch} of its session with {self._host} ended in {code.name}")
+            raise InvariantBroken(
+                f"{self._member.name}: epoch {self._epoch} of its session with {self._host} ended in {code.name}"
+            )
         for index in self._indexes:
             self._member.routes.doubt(self._context.topic_id, index)
         self._drop()
@@ -280,7 +282,7 @@ class ShareSession:
                     deliveries.confirmed(hold, verdict, sent_ms=sent_ms, now_ms=now_ms)
         elif code in NOT_HELD:
             self._member.note(f"the acknowledgements of {JOBS}-{index} are refused")
-            self._context.occurred["acknowledgement refused"] += 1
+            self._context.event_counts["acknowledgement refused"] += 1
             # A refusal after a leader change is no error. Passing infinity as the time makes all locks count as expired.
             deliveries.refused(verdicts, now_ms if has_same_leader else math.inf)
         else:

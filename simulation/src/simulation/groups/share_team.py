@@ -1,9 +1,8 @@
 """The simulation's workload for a share group: members, plain and transactional producers, and an admin who deletes records.
 
 With `read_committed` no member may get a record of an open or aborted transaction. After the faults, the group must move past
-every record, each for a valid reason (see `deliveries`), and its lag must reach 0. A `Team` runs a plain producer (`source`) and
-three members, each in a slot (`place`). `JOBS` is the group's topic. `history` records how each transaction ended, and `occurred`
-counts notable events.
+every record, each for a valid reason (see `deliveries`), and its lag must reach 0. A `Team` runs a plain producer and
+three members, each in a slot (`place`). `JOBS` is the group's topic. `history` records how each transaction ended.
 """
 
 import math
@@ -24,12 +23,12 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_wire.record.records import Record
 
 from simulation.admin import SET, Admin
-from simulation.disk_view import Contents, Key, read_partitions
+from simulation.disk_view import Contents, PartitionKey, read_partitions
 from simulation.groups.deliveries import Deliveries
 from simulation.groups.share_consumer import ShareConsumer
 from simulation.groups.share_session import GROUP, JOBS, ShareContext
-from simulation.groups.team import STARTED_MS, Team
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.groups.team import STARTUP_POLL_MS, Team
+from simulation.oracle import InvariantBroken
 from simulation.producer import Pace
 from simulation.script import RETRY_MS, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.transactions.history import NAME, History
@@ -57,7 +56,7 @@ class ShareTeam(Team[ShareConsumer]):
         self.writes_transactions = self.is_read_committed or self.rng.randrange(4) == 0
         self.versions: Sequence[int] = (1, 2, 2)  # each member draws its version of the share APIs from these
         self.history = History()
-        self.deliveries = Deliveries(JOBS, self.occurred, lambda index: self.oracle.deletable.get((JOBS, index), 0))
+        self.deliveries = Deliveries(JOBS, self.event_counts, lambda index: self.oracle.deletable.get((JOBS, index), 0))
         # By partition: the start offsets that the group has shown, each with its time; and its latest lag.
         self._starts: dict[int, list[tuple[int, int]]] = {}
         self._lags: dict[int, int] = {}
@@ -71,15 +70,15 @@ class ShareTeam(Team[ShareConsumer]):
         request = IncrementalAlterConfigsRequest(resources=[resource])
         _, code = yield from self.admin.retried("the group's settings", lambda: request, lambda r: r.responses[0].error_code)
         if code is not ErrorCode.NONE:
-            raise broken(f"the settings of group {GROUP} ended in {code.name}")
+            raise InvariantBroken(f"the settings of group {GROUP} ended in {code.name}")
         # Wait until all brokers have the same metadata: a leader without the settings would start the group at its log's end.
         while len({host.broker.metadata.image.offset for host in self.hosts if host.broker is not None}) > 1:
-            yield self.sleep(STARTED_MS)
+            yield self.sleep(STARTUP_POLL_MS)
         self._context = ShareContext(
             self,
             self.topic_id,
             self.deliveries,
-            self.occurred,
+            self.event_counts,
             self._epoch_at,
             self._check_record,
             lambda: self.on_delicate(),  # noqa: PLW0108
@@ -137,7 +136,7 @@ class ShareTeam(Team[ShareConsumer]):
         """Delete records up to a random one of the latest, which members may be holding."""
         end = self.end_of(index)
         yield from self.admin.delete_records(self.topic_id, index, max(end - self.rng.randint(0, 8), 0))
-        self.occurred["records deleted"] += 1
+        self.event_counts["records deleted"] += 1
 
     def end_of(self, index: int) -> int:  # the offset after the last record that any client has seen
         return max(self.oracle.partition(self.topic_id, index).known, default=-1) + 1
@@ -150,7 +149,7 @@ class ShareTeam(Team[ShareConsumer]):
     def _check(self) -> Script:  # records the group's start offset and lag in each partition
         host = yield from self.coordinator_of(GROUP)
         request = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id=GROUP, topics=None)])
-        response = (yield self.asked(request, host=host)) if host is not None else None
+        response = (yield self.send_request(request, host=host)) if host is not None else None
         if response is None or isinstance(response, Exception):
             return
         partitions = [partition for topic in response.groups[0].topics for partition in topic.partitions]
@@ -161,9 +160,9 @@ class ShareTeam(Team[ShareConsumer]):
                 )
                 self._lags[partition.partition_index] = partition.lag
         for code in (error_of(part.error_code) for part in (response.groups[0], *partitions) if part.error_code):
-            self.occurred[f"offsets: {code.name}"] += 1
+            self.event_counts[f"offsets: {code.name}"] += 1
             if code not in RETRIABLE | {ErrorCode.GROUP_ID_NOT_FOUND}:
-                raise broken(f"describing the offsets of group {GROUP} ended in {code.name}")
+                raise InvariantBroken(f"describing the offsets of group {GROUP} ended in {code.name}")
 
     def passed_ms(self, index: int, offset: int) -> float:
         """Return since when the group is known to be past an offset, or infinity."""
@@ -171,13 +170,13 @@ class ShareTeam(Team[ShareConsumer]):
 
     @property
     def has_enough(self) -> bool:
-        return self.occurred["ACCEPT confirmed"] >= CONFIRMED_MIN
+        return self.event_counts["ACCEPT confirmed"] >= CONFIRMED_MIN
 
     def _settle(self) -> Script:
         """Wait until the group has passed all records and has no lag."""
         self.writes_transactions = False
         for member in self.everybody:
-            member.keeps, member.verdict = False, None  # stop withholding acknowledgements, and forcing their type
+            member.withholds_acks, member.verdict = False, None  # stop withholding acknowledgements, and forcing their type
         yield from self.wait_for(lambda: "a transaction has not ended" if self._is_writing else None)
         ends = {index: self.end_of(index) for index in range(self.partitions)}
         yield from self._poll_until(
@@ -187,8 +186,8 @@ class ShareTeam(Team[ShareConsumer]):
                 if self.passed_ms(i, end - 1) == math.inf
             ]
         )
-        self.source.stopping = True  # only now: a broker stores a lock's expiry only with the ack of a further record
-        yield from self.wait_for(lambda: "the source has batches without an answer" if self.source.unanswered else None)
+        self.producer.stopping = True  # only now: a broker stores a lock's expiry only with the ack of a further record
+        yield from self.wait_for(lambda: "the source has batches without an answer" if self.producer.unanswered else None)
         self._lags = {}
         yield from self._poll_until(
             lambda: [f"the lag of {JOBS}-{i} is {self._lags.get(i)}" for i in ends if self._lags.get(i) != 0]
@@ -202,7 +201,7 @@ class ShareTeam(Team[ShareConsumer]):
 
     def check_end(self) -> None:
         """Check that the group skipped no record. Call it when all replicas are in sync. Raises InvariantBroken."""
-        partitions: dict[Key, Contents] = {}
+        partitions: dict[PartitionKey, Contents] = {}
         for host in self.hosts:
             check_disk(host, self.history, (JOBS,))  # compares the transactions in its log with `history`
             partitions = read_partitions(host.storage.files(), DATA) | partitions
@@ -211,6 +210,6 @@ class ShareTeam(Team[ShareConsumer]):
             for offset, record in contents.records.items() if topic_id == self.topic_id else ():
                 value = record.value or b""
                 if self.is_read_committed and NAME.match(value) and not self.history.named_in(value).committed:
-                    self.occurred["aborted record left out"] += 1
+                    self.event_counts["aborted record left out"] += 1
                 else:
                     self.deliveries.check_cause(index, offset, record.timestamp - start_ms, self.passed_ms(index, offset))

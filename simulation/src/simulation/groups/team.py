@@ -21,7 +21,7 @@ from simulation.world import Host
 PLACES = 3
 SUPERVISED_EVERY_MS = 300  # the mean interval at which members that have ended are replaced
 RELOADED_EVERY_MS = 1500  # the mean interval at which the coordinators' memory is compared with their logs
-STARTED_MS = 20  # the polling interval while the brokers start
+STARTUP_POLL_MS = 20
 M = TypeVar("M", bound=Process)
 
 
@@ -39,7 +39,7 @@ class Team(CheckedClient, ABC, Generic[M]):
         self.request_timeout_ms = admin.request_timeout_ms = REQUEST_TIMEOUT_MS
         self.admin = admin
         self.hosts = hosts
-        self.occurred: Counter[str] = Counter()  # counts notable events for the run's statistics
+        self.event_counts: Counter[str] = Counter()
         self.members: list[M] = []
         self.everybody: list[M] = []
         # Whether a member that has ended is replaced automatically, and whether members misbehave at random.
@@ -54,10 +54,10 @@ class Team(CheckedClient, ABC, Generic[M]):
         """Create the topic and start the clients; returns the producer."""
         # With all brokers ready, the partitions of the topic get different leaders.
         while not all(host.ready for host in self.hosts):
-            yield self.sleep(STARTED_MS)
+            yield self.sleep(STARTUP_POLL_MS)
         self.topic_id = yield from self.admin.create_topic(self.topic, self.partitions, {"segment.ms": "2000"})
         yield from self._prepare()
-        self.source = Producer(
+        self.producer = Producer(
             self.simulation,
             self.oracle,
             "source",
@@ -68,11 +68,11 @@ class Team(CheckedClient, ABC, Generic[M]):
             idempotent=True,
             pace=self.pace,
         )
-        self.source.request_timeout_ms = REQUEST_TIMEOUT_MS
+        self.producer.request_timeout_ms = REQUEST_TIMEOUT_MS
         self.members = [self._start(place) for place in range(PLACES)]
         self._supervise()
         self._reload()
-        return self.source
+        return self.producer
 
     @abstractmethod
     def _prepare(self) -> Script:
@@ -108,7 +108,7 @@ class Team(CheckedClient, ABC, Generic[M]):
         self.simulation.later(self.rng.randint(0, 2 * SUPERVISED_EVERY_MS), self._supervise)
 
     def _reload(self) -> None:  # checks periodically that replaying each coordinator's log gives its current state
-        self.occurred["coordinator reloaded"] += check_reloading(self.hosts)
+        self.event_counts["coordinator reloaded"] += check_reloading(self.hosts)
         self.simulation.later(self.rng.randint(0, 2 * RELOADED_EVERY_MS), self._reload)
 
     def queue_admin_job(self, errand: Script) -> None:
@@ -127,25 +127,25 @@ class Team(CheckedClient, ABC, Generic[M]):
         if self.partitions < self.partitions_max:
             yield from self.admin.add_partitions(self.topic_id, self.partitions + 1)
             self.partitions += 1
-            self.source.add_partition()
-            self.occurred["topic grown"] += 1
+            self.producer.add_partition()
+            self.event_counts["topic grown"] += 1
 
     def elect_preferred(self, topic: str | None = None) -> Script:
         """Request a preferred leader election once, for one topic or all. It moves leaders without closing connections."""
         named = None if topic is None else [TopicPartitions(topic=topic, partitions=list(range(self.partitions)))]
-        yield self.admin.asked(ElectLeadersRequest(topic_partitions=named, timeout_ms=REQUEST_TIMEOUT_MS))
+        yield self.admin.send_request(ElectLeadersRequest(topic_partitions=named, timeout_ms=REQUEST_TIMEOUT_MS))
 
     def finish(self) -> None:
         """Let the group finish its work after the faults. Until `is_done`, `doing` describes what is missing."""
         self.is_supervised, self.is_unreliable = True, False
         for member in self.everybody:
-            member.is_unreliable, member.is_stalled, member.loses = False, False, 0  # `loses`: probability of a lost response
+            member.is_unreliable, member.is_stalled, member.response_loss_rate = False, False, 0
         self.spawn(self._finish())
 
     def _finish(self) -> Script:
         yield from self.wait_for(lambda: f"the admin waits for {self.admin.doing}" if self._jobs else None)
         yield from self._settle()
-        self.occurred["coordinator reloaded"] += check_reloading(self.hosts)
+        self.event_counts["coordinator reloaded"] += check_reloading(self.hosts)
         self.is_done = True
 
     @abstractmethod

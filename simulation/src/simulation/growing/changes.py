@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.types import ZERO_UUID
 
 from simulation.audit import Audit
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.faults import FaultPlan
 from simulation.growing.budget import GrowingBudget
 from simulation.growing.kinds import Quorum
@@ -79,36 +79,38 @@ class ReplicaChanges(_Changes):
         count = self._rng.choice((self._budget.replicas_min, 2, 3, 3, 3, 4))
         return self._rng.sample(self._brokers, min(count, len(self._brokers)))
 
-    def _request(self, key: Key, target: Sequence[int] | None) -> Script:  # a `target` of None cancels the move
+    def _request(self, key: PartitionKey, target: Sequence[int] | None) -> Script:  # a `target` of None cancels the move
         if (partition := self._audit.view.partitions.get(key)) is not None and not self._plan.over:
             self._maybe_crash([partition.leader, *sorted(set(partition.replicas) ^ set(target or ()))])  # added or removed
             yield from self._operator.move(partition.topic, key[1], target)
 
-    def _move(self, key: Key) -> Script:
+    def _move(self, key: PartitionKey) -> Script:
         return self._request(key, self._target())
 
-    def _cancel_or_redirect(self, key: Key) -> Script:
+    def _cancel_or_redirect(self, key: PartitionKey) -> Script:
         if moving := [key for key, partition in self._audit.view.partitions.items() if partition.is_moving]:
             key = self._rng.choice(moving)
         else:
             yield from self._move(key)
         yield from self._request(key, self._rng.choice((None, self._target())))
 
-    def _move_and_return(self, key: Key) -> Script:
+    def _move_and_return(self, key: PartitionKey) -> Script:
         """Move a partition away and back, so that a broker gets a log again that it has just deleted or is about to delete."""
         replicas = self._audit.view.partitions[key].replicas
         yield from self._move(key)
         yield self._operator.sleep(0, 200)
         yield from self._request(key, replicas)
 
-    def _empty_a_broker(self, key: Key) -> Script:  # moves all replicas off the partition's first broker, and keeps the others
+    def _empty_a_broker(
+        self, key: PartitionKey
+    ) -> Script:  # moves all replicas off the partition's first broker, and keeps the others
         broker = self._audit.view.partitions[key].replicas[0]
         for other_key, partition in list(self._audit.view.partitions.items()):
             if broker in partition.replicas:
                 candidates = [node_id for node_id in dict.fromkeys((*partition.replicas, *self._brokers)) if node_id != broker]
                 yield from self._request(other_key, candidates[: len(partition.replicas)])
 
-    def _configure(self, key: Key) -> Script:  # sets a cordon or a throttle; `key` is unused, but every change takes one
+    def _configure(self, key: PartitionKey) -> Script:  # sets a cordon or a throttle; `key` is unused, but every change takes one
         # Always the same broker is cordoned, so that three are left for new topics.
         if len(self._brokers) > 3 and self._rng.randrange(3) == 0:
             return self._operator.cordon(self._audit.hosts[self._brokers[-1]], cordoned=self._rng.randrange(3) > 0)

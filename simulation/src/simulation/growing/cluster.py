@@ -45,7 +45,7 @@ class GrowingCluster(Cluster):
         self._controllers = self._shape.voters + (() if self.quorum.begins_static else self._shape.spare)
         super().__init__(simulation, kind, kinds.WORKLOAD_SETTINGS[kinds.WORKLOADS[kind]] | kinds.SETTINGS)
         simulation.note("cluster", f"has a {self.quorum.value}")
-        self.audit.occurred[self.quorum.value] += 1
+        self.audit.event_counts[self.quorum.value] += 1
         self.voters = Voters(self.audit, {} if self.quorum.begins_static else self._format())
         self.audit.budget = self._budget = GrowingBudget(self.audit.view, self.nodes, self.voters)  # limits the data loss
         self.assignments = Assignments(self.audit)

@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from tinykraft.storage.simulated_nodes import Directory, Inode
 
 from simulation.audit import Audit  # reads the cluster's disks and committed metadata
-from simulation.disk_view import Key, read_partitions
+from simulation.disk_view import PartitionKey, read_partitions
 from simulation.metadata_view import PartitionView
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.replicas import COMPACTED, WITH_GAPS  # the names of the compacted topics
 from simulation.world import DATA
 
@@ -22,9 +22,9 @@ class Durability:
     def __init__(self, audit: Audit) -> None:
         self._audit = audit
         # By moving partition: its replicas before the move, and the offsets of the committed records that were durable there.
-        self._before: dict[Key, tuple[set[int], set[int]]] = {}
+        self._before: dict[PartitionKey, tuple[set[int], set[int]]] = {}
 
-    def check(self, key: Key, before: PartitionView, after: PartitionView) -> None:
+    def check(self, key: PartitionKey, before: PartitionView, after: PartitionView) -> None:
         """Raises InvariantBroken if this change of a partition ends a move, and leaves a record without a durable copy."""
         if after.topic in (COMPACTED, *WITH_GAPS) or before.is_moving == after.is_moving:
             return
@@ -39,13 +39,13 @@ class Durability:
         # Records below the highest log start offset were deleted on purpose.
         start = max((disk.logs[key].start for disk in self._audit.disks.values() if key in disk.logs), default=0)
         if lost := [offset for offset in durable - self._durable(key, after.topic, after.replicas) if offset >= start]:
-            raise broken(
+            raise InvariantBroken(
                 f"{after.topic}-{key[1]}: the record at {min(lost)} was durable before the move to {list(after.replicas)}, "
                 "and a power cut would now lose it"
             )
-        self._audit.occurred["durable records moved"] += bool(durable)
+        self._audit.event_counts["durable records moved"] += bool(durable)
 
-    def _durable(self, key: Key, topic: str, replicas: Iterable[int]) -> set[int]:
+    def _durable(self, key: PartitionKey, topic: str, replicas: Iterable[int]) -> set[int]:
         """Return the offsets that would survive any crash on at least one of the replicas."""
         name, offsets = f"{topic}-{key[1]}", set[int]()
         for node_id in replicas:

@@ -30,7 +30,7 @@ from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, U
 
 from simulation.admin import SET
 from simulation.growing.voters import directory_id
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.script import Client, Script
 from simulation.world import CLUSTER_ID, DATA, PORT, Host, Simulation
 
@@ -55,13 +55,13 @@ class Operator(Client):
     ) -> Script:
         """Send a request, and return the first error among the response's `parts`. `what` describes it in the trace."""
         self.note(what)
-        response = yield self.asked(request, host=host)
+        response = yield self.send_request(request, host=host)
         code, message = ErrorCode.NETWORK_EXCEPTION, None
         if isinstance(response, Response):
             errors = ((error_of(part.error_code), part.error_message) for part in parts(response) if part.error_code)
             code, message = next(errors, (ErrorCode.NONE, None))
         if code not in {ErrorCode.NONE, *RETRIABLE, *allowed}:
-            raise broken(f"{self.name} {what}, which ended in {code.name}: {message}")
+            raise InvariantBroken(f"{self.name} {what}, which ended in {code.name}: {message}")
         self.note(f"{what}: {code.name}" + (f" ({message})" if message else ""))
         if code in RETRIABLE:
             self.ask_another()  # uses another broker next time

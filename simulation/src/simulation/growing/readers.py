@@ -16,9 +16,9 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 
 from simulation.audit import Audit  # reads the disks; has the committed metadata (`view`) and records (`committed`)
 from simulation.cluster_oracle import ClusterOracle
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.growing.assignments import Assignments  # knows the rack of each broker, and every past ISR
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.replicas import COMPACTED, LATEST, batches_in  # COMPACTED and LATEST name compacted topics
 from simulation.routes import Leader
 from simulation.script import Client, Script  # a Script is a generator; `yield` waits like `await`
@@ -50,7 +50,7 @@ class RackReader(Client):
                 offset = newest_offset + self.rng.randint(-3, 1)  # near the high watermark, where replicas may differ
                 yield from self.fetch(key, self.rng.choice(partitions[key].replicas), self.rng.choice(racks), max(offset, 0))
 
-    def fetch(self, key: Key, node_id: int, rack: str, offset: int) -> Script:
+    def fetch(self, key: PartitionKey, node_id: int, rack: str, offset: int) -> Script:
         """Fetch once from a replica, and check its response."""
         partition = replace(self._audit.view.partitions[key])  # a copy, as the view changes during the fetch
         oldest_epoch = self._known_epoch(node_id, key)  # the partition epoch, which is also an index into its past ISRs
@@ -59,22 +59,22 @@ class RackReader(Client):
         fetch_partition.current_leader_epoch = partition.leader_epoch
         topics = [FetchTopic(topic_id=topic_id, partitions=[fetch_partition])]
         request = FetchRequest(max_wait_ms=FETCH_WAIT_MS, min_bytes=1, topics=topics, rack_id=rack)
-        response = yield self.asked(request, host=self._audit.hosts[node_id].name)
+        response = yield self.send_request(request, host=self._audit.hosts[node_id].name)
         if not isinstance(response, FetchResponse):
             return
         data = response.responses[0].partitions[0]
         where = f"{partition.topic}-{index} on broker {node_id}"
         if (code := error_of(data.error_code)) not in RETRIABLE | {ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE}:
-            raise broken(f"{where}: a fetch at {offset} ended in {code.name}")
+            raise InvariantBroken(f"{where}: a fetch at {offset} ended in {code.name}")
         self._check_records(where, key, data)
         self._audit.scan()  # checks that the whole ISR has these records, and updates the past ISRs
-        self._audit.occurred["read from a follower"] += bool(data.records) and node_id != partition.leader  # statistics
+        self._audit.event_counts["read from a follower"] += bool(data.records) and node_id != partition.leader  # statistics
         if data.preferred_read_replica >= 0:
             if data.records or node_id != partition.leader:
-                raise broken(f"{where}: a consumer is redirected by a follower, or together with records")
+                raise InvariantBroken(f"{where}: a consumer is redirected by a follower, or together with records")
             self._check_redirect(where, self._assignments.isrs[key][oldest_epoch:], node_id, rack, data.preferred_read_replica)
 
-    def _known_epoch(self, node_id: int, key: Key) -> int:
+    def _known_epoch(self, node_id: int, key: PartitionKey) -> int:
         """Return the partition epoch in a broker's metadata now. Its response may be based on that epoch or a later one."""
         topic_id, index = key
         broker = self._audit.hosts[node_id].broker  # None while it is down; epoch 0 then allows any past ISR
@@ -82,23 +82,25 @@ class RackReader(Client):
         partition = topic.partitions.get(index) if topic is not None and topic.topic_id == topic_id else None
         return partition.partition_epoch if partition is not None else 0
 
-    def _check_records(self, where: str, key: Key, data: PartitionData) -> None:
+    def _check_records(self, where: str, key: PartitionKey, data: PartitionData) -> None:
         for batch in batches_in(bytes(data.records or b"")):  # type: ignore[arg-type]
             if batch.end > data.high_watermark:
-                raise broken(f"{where}: offset {batch.end - 1} was given out, the high watermark is {data.high_watermark}")
+                raise InvariantBroken(
+                    f"{where}: offset {batch.end - 1} was given out, the high watermark is {data.high_watermark}"
+                )
             for offset, value in enumerate(() if batch.is_control else batch.values, batch.base):
                 self._audit.learn(key, offset, value)  # records it as committed; the audit then requires it of the whole ISR
                 if (committed_value := self._audit.committed[key][offset]) != value:
-                    raise broken(f"{where}: offset {offset} was {committed_value[:32]!r}, and now is {value[:32]!r}")
+                    raise InvariantBroken(f"{where}: offset {offset} was {committed_value[:32]!r}, and now is {value[:32]!r}")
 
     def _check_redirect(self, where: str, isrs: Sequence[tuple[int, ...]], leader: int, rack: str, target: int) -> None:
         """Check a redirect to broker `target`. `isrs` are all ISRs that the leader may have known when it responded."""
         racks = self._assignments.racks
         if racks[target] != rack or racks[leader] == rack:
-            raise broken(f"{where}: a consumer in {rack} is redirected to broker {target}, which is no nearer")
+            raise InvariantBroken(f"{where}: a consumer in {rack} is redirected to broker {target}, which is no nearer")
         if not any(target in isr for isr in isrs):
-            raise broken(f"{where}: a consumer is redirected to broker {target}, which is not in the ISR")
-        self._audit.occurred["consumer redirected"] += 1
+            raise InvariantBroken(f"{where}: a consumer is redirected to broker {target}, which is not in the ISR")
+        self._audit.event_counts["consumer redirected"] += 1
 
 
 class ReplicaReader(Reader):

@@ -17,7 +17,7 @@ from tinykraft_wire.protocol.types import ZERO_UUID, uuid_from_base64
 from tinykraft_wire.record.builder import ControlType
 
 from simulation.audit import METADATA_DIRECTORY, Audit  # `Audit` reads the disks, and reports batches and votes
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.replicas import Batch, batches_in
 from simulation.world import DATA, Host
 
@@ -82,14 +82,20 @@ class Voters:
             self._history[batch.end] = after
             self._audit.simulation.note("metadata", f"the voters are {sorted(after)} from offset {batch.base}")
             if before and len(before.items() ^ after.items()) > 1:
-                raise broken(f"the voters {sorted(before)} and {sorted(after)} at offset {batch.base} differ by more than one")
+                raise InvariantBroken(
+                    f"the voters {sorted(before)} and {sorted(after)} at offset {batch.base} differ by more than one"
+                )
             change = "voter added" if len(after) > len(before) else "voter removed"
-            self._audit.occurred[change if before else "quorum upgraded"] += 1  # statistics; an upgrade is static to dynamic
-            self._audit.occurred["leader of the quorum removed"] += self._audit.controller not in after  # the leader's node id
+            self._audit.event_counts[change if before else "quorum upgraded"] += 1  # statistics; an upgrade is static to dynamic
+            self._audit.event_counts["leader of the quorum removed"] += (
+                self._audit.controller not in after
+            )  # the leader's node id
         # A voter set takes effect when it is appended, so the majority that committed this batch may be of a later set.
         voter_sets = [self.committed, *(voters for (end, _), voters in self.appended.items() if end > batch.end)]
         if self.committed and not any(self._has_majority(voters, batch) for voters in voter_sets):
-            raise broken(f"metadata at offset {batch.base} is committed without a majority of voters {sorted(self.committed)}")
+            raise InvariantBroken(
+                f"metadata at offset {batch.base} is committed without a majority of voters {sorted(self.committed)}"
+            )
 
     def _has_majority(self, voters: VoterIds, batch: Batch) -> bool:
         def may_have_stored(node_id: int) -> bool:
@@ -106,7 +112,7 @@ class Voters:
         votes = sorted(self._voted) if self._first else []  # a quorum that began static has voters without directory ids
         for node_id, directory in votes:
             if all(voters.get(node_id) != directory for voters in self.appended.values()):
-                raise broken(f"node {node_id} has voted with a disk that never was a voter's")
+                raise InvariantBroken(f"node {node_id} has voted with a disk that never was a voter's")
         self._voted.clear()
         for node_id, host in self._audit.hosts.items():
             for name, file in host.storage.inside(METADATA_DIRECTORY).items():
@@ -119,7 +125,7 @@ class Voters:
         self._checked_snapshots.add(file)
         stored_set = next((voters for batch in batches_in(bytes(file.content)) if (voters := _voters_in(batch))), {})
         if stored_set != (logged_set := self._at(end_offset)):
-            raise broken(
+            raise InvariantBroken(
                 f"the snapshot of node {node_id} at {end_offset} has voters {sorted(stored_set)}, the log {sorted(logged_set)}"
             )
-        self._audit.occurred["snapshot with changed voters"] += stored_set != self._first
+        self._audit.event_counts["snapshot with changed voters"] += stored_set != self._first

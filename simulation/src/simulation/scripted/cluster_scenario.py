@@ -1,7 +1,7 @@
 """Helpers for fault scripts on a simulated cluster: they find leaders and ISRs, and inject faults between brokers.
 
 States are read from the disks and the committed metadata (`audit`). The invariants are checked after every change of a disk, so
-that even a violation that lasts for a millisecond is found. A `Key` is a topic id and a partition index.
+that even a violation that lasts for a millisecond is found.
 """
 
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS
 
 from simulation.cluster import OFFSETS_PARTITIONS, Cluster
 from simulation.cluster_faults import ClusterFaultPlan
-from simulation.disk_view import Key
+from simulation.disk_view import PartitionKey
 from simulation.replicas import LogView
 from simulation.scripted.scenario import TOPIC, ScriptedScenario
 from simulation.world import PORT, Host
@@ -50,38 +50,38 @@ class ScriptedCluster(ScriptedScenario):
     def id_of(self, host: Host) -> int:
         return host.config.node_id
 
-    def leader(self, key: Key) -> Host:
+    def leader(self, key: PartitionKey) -> Host:
         return self.audit.hosts[self.audit.view.partitions[key].leader]
 
-    def followers(self, key: Key) -> list[Host]:
+    def followers(self, key: PartitionKey) -> list[Host]:
         """Return a partition's followers, in the order in which an election considers them."""
         partition = self.audit.view.partitions[key]
         return [self.audit.hosts[node_id] for node_id in partition.replicas if node_id != partition.leader]
 
-    def isr(self, key: Key) -> set[Host]:
+    def isr(self, key: PartitionKey) -> set[Host]:
         return {self.audit.hosts[node_id] for node_id in self.audit.view.partitions[key].isr}
 
     def is_fenced(self, host: Host) -> bool:
         return self.audit.view.brokers[self.id_of(host)].fenced
 
-    def log(self, host: Host, key: Key) -> LogView:
+    def log(self, host: Host, key: PartitionKey) -> LogView:
         return self.audit.disks[self.id_of(host)].logs[key]
 
     def metadata_log(self, host: Host) -> LogView:
         return next(log for log in self.audit.disks[self.id_of(host)].logs.values() if log.topic == CLUSTER_METADATA)
 
-    def committed_end(self, key: Key) -> int:
+    def committed_end(self, key: PartitionKey) -> int:
         """The offset after the last record that a client knows to be committed."""
         return max(self.audit.committed[key]) + 1
 
-    def key_of(self, topic: str, index: int) -> Key:
+    def key_of(self, topic: str, index: int) -> PartitionKey:
         return next(key for key, partition in self.audit.view.partitions.items() if (partition.topic, key[1]) == (topic, index))
 
-    def offsets_partition(self, group: str) -> Key:
+    def offsets_partition(self, group: str) -> PartitionKey:
         """The partition whose leader is the coordinator of a group."""
         return self.key_of(CONSUMER_OFFSETS, partition_of(group, OFFSETS_PARTITIONS))
 
-    def partition_away_from_controller(self) -> Key:
+    def partition_away_from_controller(self) -> PartitionKey:
         """A partition of TOPIC whose leader can fail without an election in the quorum."""
         topic_id, count = self.topics[TOPIC]
         keys = [(topic_id, index) for index in range(count)]
@@ -95,7 +95,7 @@ class ScriptedCluster(ScriptedScenario):
             self.wait_until("all replicas are in sync", lambda: all(self.isr(key) == set(self.hosts) for key in keys))
         return next(key for key in keys if self.leader(key) is not self.controller)
 
-    def wait_for_new_leader(self, key: Key, old: Host) -> None:
+    def wait_for_new_leader(self, key: PartitionKey, old: Host) -> None:
         others = [self.id_of(host) for host in self.others(old)]
         self.wait_until(f"another than {old.name} leads", lambda: self.audit.view.partitions[key].leader in others)
 

@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRec
 
 from simulation.audit import METADATA_DIRECTORY
 from simulation.calm import FORGOTTEN_MS  # after this long, earlier faults no longer justify fencing a broker
-from simulation.disk_view import Key
+from simulation.disk_view import PartitionKey
 from simulation.network_faults import CUT_EVERY_MS, ERRORS, LEAK_EVERY_MS, IdleConnection
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.scenario import TOPIC, Stuck
@@ -108,7 +108,7 @@ def isr_grows_and_the_leader_does_not_hear(run: ScriptedCluster) -> None:
     run.let_pass(ROUND_MS)
 
 
-def _is_added_to_isr(run: ScriptedCluster, host: Host, key: Key, start: int) -> bool:
+def _is_added_to_isr(run: ScriptedCluster, host: Host, key: PartitionKey, start: int) -> bool:
     """Return whether the controller's log adds the host to the ISR from offset `start` on, committed or not."""
     log = run.metadata_log(run.controller)
     records = [decode_record(value) for batch in log.between(start, log.end) if not batch.is_control for value in batch.values]
@@ -260,15 +260,15 @@ def disk_of_a_leader_fails(run: ScriptedCluster) -> None:
     leader = run.leader(run.partition)
     storage = leader.storage
     storage.delay_fsyncs(LONG_QUEUE_MS + run.segments_ms[0] + 2 * ROUND_MS)  # outlasts the next segment roll
-    run.wait_until("an fsync waits", lambda: storage.occurred["fsync behind a long queue"])
+    run.wait_until("an fsync waits", lambda: storage.event_counts["fsync behind a long queue"])
     storage.descriptors_max = storage.descriptors
-    run.wait_until("a file cannot be opened", lambda: storage.occurred["no descriptor"])
+    run.wait_until("a file cannot be opened", lambda: storage.event_counts["no descriptor"])
     storage.descriptors_max = None
 
     def damage_and_count_errors() -> int:
         """Damage the currently active segment, and return the number of read errors so far."""
         storage.fail_reads(run.newest_segment(leader)[0])
-        return storage.occurred["read error"]
+        return storage.event_counts["read error"]
 
     run.wait_until("a read fails", damage_and_count_errors)
 

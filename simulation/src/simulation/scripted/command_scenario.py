@@ -15,9 +15,9 @@ from typing import Any
 
 from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
 
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.growing.operator import SIDES
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.script import Client
 from simulation.scripted.growing_scenario import ScriptedGrowth
 from simulation.scripted.scenario import TOPIC
@@ -41,7 +41,7 @@ class ScriptedCommands(ScriptedGrowth):
     def brokers(self) -> list[Host]:
         return [host for host in self.hosts if host.config.is_broker]
 
-    def add_topic(self, name: str, partitions: int, settings: Mapping[str, str], on: Sequence[Host] = ()) -> Key:
+    def add_topic(self, name: str, partitions: int, settings: Mapping[str, str], on: Sequence[Host] = ()) -> PartitionKey:
         """Create a topic with a producer, and return its first partition. With `on`, move that partition to these hosts."""
         topic_id = self.complete("created a topic", self.admin, self.admin.create_topic(name, partitions, settings))
         self.topics[name] = topic_id, partitions
@@ -69,24 +69,26 @@ class ScriptedCommands(ScriptedGrowth):
         has_succeeded, printed = run_command(self.terminal, self._run_for, until, name, **options)
         self.audit.scan()
         ending = "succeeded" if has_succeeded else "was interrupted" if until() else "failed"
-        self.audit.occurred[f"{name} {ending}"] += 1
-        self.audit.occurred["broker unregistered"] += "empty and unregistered" in printed
+        self.audit.event_counts[f"{name} {ending}"] += 1
+        self.audit.event_counts["broker unregistered"] += "empty and unregistered" in printed
         for key, partition in self.audit.view.partitions.items():
             if " is empty " in printed and options["broker"] in partition.replicas:
-                raise broken(f"broker {options['broker']} was called empty, and has a replica of {partition.topic}-{key[1]}")
+                raise InvariantBroken(
+                    f"broker {options['broker']} was called empty, and has a replica of {partition.topic}-{key[1]}"
+                )
             if "The cluster is balanced" in printed and partition.is_moving:
-                raise broken(f"the cluster was called balanced while {partition.topic}-{key[1]} moves")
+                raise InvariantBroken(f"the cluster was called balanced while {partition.topic}-{key[1]} moves")
         return has_succeeded, printed
 
     def succeed(self, name: str, **options: Any) -> None:
         """Run a command that must succeed, and check that it has left the operator's settings unchanged."""
         has_succeeded, printed = self.command(name, **options)
         if not has_succeeded:
-            raise broken(f"{name} {printed.splitlines()[-1]}")
+            raise InvariantBroken(f"{name} {printed.splitlines()[-1]}")
         if self._settings is None or not all(host.ready for host in self.brokers):
             return
         if changed := sorted(self._settings.items() ^ self.audit.view.settings.items()):
-            raise broken(f"{name} has not left the settings as the operator had them: {changed}")
+            raise InvariantBroken(f"{name} has not left the settings as the operator had them: {changed}")
 
     def run_without_effect(self, name: str, **options: Any) -> None:
         """Run a command that has to refuse, or has nothing to do."""
@@ -94,7 +96,7 @@ class ScriptedCommands(ScriptedGrowth):
         before = deepcopy((view.partitions, view.settings, set(view.brokers)))
         printed = self.command(name, **options)[1]
         if before != (view.partitions, view.settings, set(view.brokers)):
-            raise broken(f"{name} has changed the cluster, and then said: {printed.splitlines()[-1]}")
+            raise InvariantBroken(f"{name} has changed the cluster, and then said: {printed.splitlines()[-1]}")
 
     def kill_and_wait(self, host: Host) -> None:
         self.kill(host)

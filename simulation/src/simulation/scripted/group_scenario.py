@@ -15,7 +15,7 @@ from tinykraft.storage.port import Buffer
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from simulation.cluster import OFFSETS_PARTITIONS
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.groups.consumer_team import SUBSCRIPTIONS, ConsumerTeam
 from simulation.groups.deliveries import Hold
 from simulation.groups.members import ConsumerMember
@@ -43,7 +43,7 @@ class ScriptedTeam(ScriptedCluster):
     def _arrange(self) -> None:
         """Fix the choices that other runs leave to the seed."""
 
-    def restart_leader(self, key: Key) -> None:
+    def restart_leader(self, key: PartitionKey) -> None:
         """Kill the leader of a partition, and start it again when another leads."""
         leader = self.leader(key)
         self.kill(leader)
@@ -142,7 +142,7 @@ class ScriptedShareGroup(ScriptedTeam):
 
         earlier_holds = member.held
         self.wait_until(f"{member.name} has got records", new_holds)
-        member.keeps = member.renews = True
+        member.withholds_acks = member.renews = True
         return member, new_holds()[0]
 
     def wait_for_later_accept(self, hold: Hold) -> None:
@@ -175,7 +175,7 @@ class ScriptedShareGroup(ScriptedTeam):
         finally:
             self.wires.tap = tap
 
-    def state_partition(self, index: int) -> Key:
+    def state_partition(self, index: int) -> PartitionKey:
         """Return the internal partition that stores the share state of partition `index`. Its leader is the share coordinator."""
         key = f"{self.team.group}:{uuid_to_base64(self.team.topic_id)}:{index}"
         return self.key_of(SHARE_GROUP_STATE, partition_of(key, OFFSETS_PARTITIONS))

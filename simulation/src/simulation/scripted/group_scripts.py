@@ -1,9 +1,9 @@
 """Fault scripts for a simulated cluster with a consumer group (KIP-848) or a share group (KIP-932).
 
 Each function drives the group into one dangerous situation, in which the simulation's general invariants must hold. A member that
-`clings` does not give up revoked partitions, and one that `keeps` does not acknowledge its records. A consumer's `belief.owned`
+`clings` does not give up revoked partitions. A consumer's `belief.owned`
 is what it believes it owns, and `assigned` what it should own. `run.let_keep()` makes a member keep a record, and returns that
-member and the delivery (`hold`). `run.team.occurred` counts events and error codes.
+member and the delivery (`hold`). `run.team.event_counts` counts events and error codes.
 """
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
@@ -47,7 +47,7 @@ def member_lets_go_too_late(run: ScriptedConsumerGroup) -> None:
     owner.belief.owned &= owner.assigned  # gives up the revoked partition
     run.let_pass(2 * HEARTBEAT_MS)
     run.member(0).clings = run.member(1).clings = owner.is_stalled = False
-    run.wait_for_more("refusals", lambda: run.team.occurred["UNKNOWN_MEMBER_ID"])
+    run.wait_for_more("refusals", lambda: run.team.event_counts["UNKNOWN_MEMBER_ID"])
     run.wait_until_settled()
 
 
@@ -74,7 +74,7 @@ def static_member_is_started_twice(run: ScriptedConsumerGroup) -> None:
     """Start a second process with a static member's instance id. It must wait until the first has left."""
     original = run.member(0)
     run.team.replace(0)
-    run.wait_for_more("refusals", lambda: run.team.occurred["UNRELEASED_INSTANCE_ID"], 2)
+    run.wait_for_more("refusals", lambda: run.team.event_counts["UNRELEASED_INSTANCE_ID"], 2)
     original.leaving = True
     run.wait_until_settled()
 
@@ -101,7 +101,7 @@ def holder_keeps_a_record_beyond_its_lock(run: ScriptedShareGroup) -> None:
     run.let_pass(LOCK_MS * 3 // 2)
     member.renews = False
     run.wait_for_delivery(hold)
-    member.keeps = False
+    member.withholds_acks = False
 
 
 def holder_dies(run: ScriptedShareGroup) -> None:
@@ -116,8 +116,8 @@ def leader_dies_with_a_hole_in_its_state(run: ScriptedShareGroup) -> None:
     _, hold = run.let_keep()  # only to choose a partition, `hold.index`
     run.restart_leader(run.state_partition(hold.index))
     for member in run.team.members:
-        member.keeps = False
-    run.wait_for_more("accepted records", lambda: run.team.occurred["ACCEPT confirmed"], 10)
+        member.withholds_acks = False
+    run.wait_for_more("accepted records", lambda: run.team.event_counts["ACCEPT confirmed"], 10)
     # Each fetch that the restart left unanswered may count as a delivery. With too many, the checks would excuse a lost record
     # as having reached its delivery limit. So let these fetches expire, and below wait until at most one could count.
     run.let_pass(SERVED_WITHIN_MS)
@@ -139,7 +139,7 @@ def leader_is_replaced_under_a_holder(run: ScriptedShareGroup) -> None:
             other.brokers = tuple(host.name for host in run.others(leader))  # only these know the new leader
             other.routes.doubt(*key)  # drops the cached leader
         run.wait_for_delivery(hold)
-        member.keeps = False
+        member.withholds_acks = False
         run.let_pass(LOCK_MS)
 
 
@@ -147,10 +147,10 @@ def records_are_released_until_they_are_archived(run: ScriptedShareGroup) -> Non
     """Release every record until it reaches the delivery limit, while transactions commit and abort."""
     for member in run.team.members:
         member.verdict = AcknowledgeType.RELEASE
-    run.wait_for_more("last deliveries", lambda: run.team.occurred["last delivery"], 5)
+    run.wait_for_more("last deliveries", lambda: run.team.event_counts["last delivery"], 5)
     for member in run.team.members:
         member.verdict = None
-    run.wait_for_more("aborted transactions", lambda: run.team.history.occurred["transaction aborted"])
+    run.wait_for_more("aborted transactions", lambda: run.team.history.event_counts["transaction aborted"])
 
 
 CONSUMER_GROUPS = (

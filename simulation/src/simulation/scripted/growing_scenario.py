@@ -1,6 +1,6 @@
 """Helpers for fault scripts that reassign ("move") replicas and change the quorum's voters in a simulated cluster.
 
-The quorum is dynamic (KIP-853), without auto-join. A `Key` is a topic id and a partition index. `operator` is an admin client,
+The quorum is dynamic (KIP-853), without auto-join. `operator` is an admin client,
 `audit.view` is the committed metadata, and `audit.scan()` updates that view from the disks.
 """
 
@@ -9,7 +9,7 @@ from functools import cached_property
 
 from tinykraft_wire.protocol.errors import ErrorCode
 
-from simulation.disk_view import Key
+from simulation.disk_view import PartitionKey
 from simulation.growing.cluster import GrowingCluster
 from simulation.growing.operator import Operator
 from simulation.metadata_view import PartitionView
@@ -68,27 +68,27 @@ class ScriptedGrowth(ScriptedCluster):
         host.start()
         self.wait_until(f"{host.name} is ready", lambda: host.ready)
 
-    def state(self, key: Key) -> PartitionView:
+    def state(self, key: PartitionKey) -> PartitionView:
         return self.audit.view.partitions[key]
 
-    def outsider(self, key: Key) -> Host:
+    def outsider(self, key: PartitionKey) -> Host:
         """A broker that has no replica of the partition."""
         return next(host for host in self.hosts if host.config.is_broker and self.id_of(host) not in self.state(key).replicas)
 
-    def move_request(self, key: Key, target: Sequence[Host] | None) -> Script:
+    def move_request(self, key: PartitionKey, target: Sequence[Host] | None) -> Script:
         return self.operator.move(
             self.state(key).topic, key[1], None if target is None else [self.id_of(host) for host in target]
         )
 
-    def move(self, key: Key, target: Sequence[Host] | None) -> None:
+    def move(self, key: PartitionKey, target: Sequence[Host] | None) -> None:
         """Begin a reassignment, or cancel one with None."""
         self.retry_until_done(lambda: self.move_request(key, target), ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
 
-    def wait_until_moved(self, key: Key) -> None:
+    def wait_until_moved(self, key: PartitionKey) -> None:
         state = self.state(key)
         self.wait_until("the move has ended", lambda: not state.is_moving and len(state.isr) == len(state.replicas))
 
-    def fill_topic(self, name: str, records: int) -> list[Key]:
+    def fill_topic(self, name: str, records: int) -> list[PartitionKey]:
         """Create a topic with two partitions, and write `records` records of RECORD_BYTES to each."""
         client = SimpleClient(self.simulation, f"{name}-writer", self.under_test.brokers)
 
@@ -102,12 +102,12 @@ class ScriptedGrowth(ScriptedCluster):
         topic_id = self.complete("filled its topic", client, fill())
         return [(topic_id, 0), (topic_id, 1)]
 
-    def copied(self, host: Host, key: Key) -> int:
+    def copied(self, host: Host, key: PartitionKey) -> int:
         """The end of a replica's log; 0 if the host has none."""
         log = self.audit.disks[self.id_of(host)].logs.get(key)
         return log.end if log is not None else 0
 
-    def read_from(self, host: Host, key: Key, *, near: Host) -> None:
+    def read_from(self, host: Host, key: PartitionKey, *, near: Host) -> None:
         """Fetch the whole partition from one replica, as a consumer in the rack of `near`."""
         reader = self.under_test.reader
         self.complete("fetched", reader, reader.fetch(key, self.id_of(host), near.settings["broker.rack"], 0))

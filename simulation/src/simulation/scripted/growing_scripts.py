@@ -11,9 +11,9 @@ from itertools import product
 
 from tinykraft_wire.protocol.errors import ErrorCode
 
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.growing.operator import SIDES  # "leader" and "follower", the two ends at which a copy is throttled
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.scripted.growing_scenario import RECORD_BYTES, ScriptedGrowth, ScriptedGrowthWithTransactions
 from simulation.scripted.scenario import TOPIC
 from simulation.transactions.worker import Moment
@@ -40,7 +40,7 @@ def only_controller_dies_and_then_a_leader(run: ScriptedGrowth) -> None:
     run.kill(leader)
     run.wait_for_new_leader(key, leader)
     if (took_ms := run.simulation.clock.now_ms - killed_ms) > FAILOVER_MS_MAX:
-        raise broken(f"the failover from {leader.name}, which does not vote, took {took_ms} ms")
+        raise InvariantBroken(f"the failover from {leader.name}, which does not vote, took {took_ms} ms")
 
 
 def controller_is_left_with_observers(run: ScriptedGrowth) -> None:
@@ -108,11 +108,11 @@ def moves_are_throttled(run: ScriptedGrowth) -> None:
         _time_the_copy(run, keys, source, target)
     run.retry_until_done(lambda: run.operator.throttle([TOPIC], 1))
     run.let_pass(AWAY_MS)
-    if run.audit.view.occurred["ISR shrink"]:
-        raise broken("a throttle has shrunk an ISR")
+    if run.audit.view.event_counts["ISR shrink"]:
+        raise InvariantBroken("a throttle has shrunk an ISR")
 
 
-def _time_the_copy(run: ScriptedGrowth, keys: list[Key], source: Host, target: Host) -> None:
+def _time_the_copy(run: ScriptedGrowth, keys: list[PartitionKey], source: Host, target: Host) -> None:
     for key in keys:
         run.move(key, [source, target])
     began_ms = run.simulation.clock.now_ms
@@ -121,9 +121,11 @@ def _time_the_copy(run: ScriptedGrowth, keys: list[Key], source: Host, target: H
     run.wait_until("both are copied", lambda: all(run.copied(target, key) == BULK_RECORDS for key in keys))
     rate = len(keys) * BULK_RECORDS * RECORD_BYTES * 1000 // (run.simulation.clock.now_ms - began_ms)
     if abs(rate - RATE) > TOLERANCE * RATE:
-        raise broken(f"a throttle of {RATE} bytes a second let {rate} pass")
+        raise InvariantBroken(f"a throttle of {RATE} bytes a second let {rate} pass")
     if slower_end < BULK_RECORDS // 2:
-        raise broken(f"a throttle has starved a partition: it had {slower_end} of {BULK_RECORDS} records when the other had all")
+        raise InvariantBroken(
+            f"a throttle has starved a partition: it had {slower_end} of {BULK_RECORDS} records when the other had all"
+        )
 
 
 def all_partitions_move_during_a_transaction(run: ScriptedGrowthWithTransactions) -> None:

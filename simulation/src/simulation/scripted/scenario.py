@@ -10,7 +10,7 @@ from typing import Any, Self
 
 from tinykraft.storage.simulated_nodes import Inode
 
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.oracle import InvariantBroken
 from simulation.producer import Pace
 from simulation.scenario import Scenario
@@ -118,7 +118,7 @@ class ScriptedScenario(Scenario):
         self.wait_for_more("checks by the observer", lambda: self.observer.checks, 2)
 
     @property
-    def partition(self) -> Key:
+    def partition(self) -> PartitionKey:
         """The first partition of TOPIC."""
         return self.topics[TOPIC][0], 0
 

@@ -13,7 +13,7 @@ from tinykraft.storage.port import Buffer
 from tinykraft_wire.protocol.api_keys import ApiKey
 
 from simulation.cluster import OFFSETS_PARTITIONS
-from simulation.disk_view import Key  # a partition: (topic id, index)
+from simulation.disk_view import PartitionKey
 from simulation.script import RETRY_MS, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.transactions.application import Application
@@ -36,7 +36,7 @@ class ScriptedTransactions(ScriptedCluster):
         yield from super()._set_up_application(application)
 
     def _is_at_work(self) -> bool:  # the script starts once both workers have committed
-        return all(self.application.history.occurred[f"commit in {protocol.name}"] for protocol in (OLDER, VERSION_2))
+        return all(self.application.history.event_counts[f"commit in {protocol.name}"] for protocol in (OLDER, VERSION_2))
 
     def stop(self, worker: Worker, moment: Moment) -> Transaction:
         """Run until a worker reaches this moment of a transaction, pause it there, and return the transaction."""
@@ -59,8 +59,8 @@ class ScriptedTransactions(ScriptedCluster):
     def let_commit(self, worker: Worker) -> None:
         """Resume a worker, and run until another of its transactions is committed."""
         worker.stops_at = None
-        occurred = self.application.history.occurred
-        self.wait_for_more(f"commits of {worker.name}", lambda: occurred[f"commit in {worker.producer.protocol.name}"])
+        event_counts = self.application.history.event_counts
+        self.wait_for_more(f"commits of {worker.name}", lambda: event_counts[f"commit in {worker.producer.protocol.name}"])
 
     def deliver_late(self, requests: Sequence[Sent]) -> None:  # sends recorded requests of the workers again
         for sent in requests:
@@ -76,15 +76,15 @@ class ScriptedTransactions(ScriptedCluster):
             "the readers have read everything", lambda: all(reader.has_read_all for reader in self.application.readers)
         )
 
-    def state_partition(self, worker: Worker) -> Key:
+    def state_partition(self, worker: Worker) -> PartitionKey:
         """The partition whose leader is the coordinator of a worker's transactions."""
         return self.key_of(TRANSACTION_STATE, partition_of(worker.producer.transactional_id, OFFSETS_PARTITIONS))
 
-    def first_partition(self, transaction: Transaction) -> Key:
+    def first_partition(self, transaction: Transaction) -> PartitionKey:
         """Return the first partition that a transaction writes to."""
         return self.key_of(*next(iter(transaction.outputs.values())).place)
 
-    def wait_for_marker(self, key: Key) -> None:
+    def wait_for_marker(self, key: PartitionKey) -> None:
         """Run until the leader has appended another transaction marker. Only one worker may be running."""
         log = self.log(self.leader(key), key)
         end = log.end

@@ -20,7 +20,7 @@ from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsR
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest, UpgradeType
 
 from simulation.admin import Admin
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.producer import Pace, Producer
 from simulation.replicas import LATEST
 from simulation.script import RETRY_MS, CheckedClient, Script
@@ -157,8 +157,10 @@ class Application(CheckedClient):
     def set_level(self, level: int) -> Script:
         """Try once to change the cluster's `transaction.version`. The workers keep their protocols."""
         update = FeatureUpdateKey(feature=TRANSACTION_FEATURE, max_version_level=level, upgrade_type=UpgradeType.SAFE_DOWNGRADE)
-        response = yield self.asked(UpdateFeaturesRequest(feature_updates=[update]))
-        self.history.occurred[f"transaction.version={level}"] += not isinstance(response, Exception) and not response.error_code
+        response = yield self.send_request(UpdateFeaturesRequest(feature_updates=[update]))
+        self.history.event_counts[f"transaction.version={level}"] += (
+            not isinstance(response, Exception) and not response.error_code
+        )
 
     def finish(self) -> None:
         """Let the workload finish after the faults. Until `is_done`, `doing` describes what is missing."""
@@ -198,7 +200,7 @@ class Application(CheckedClient):
         return f"the workers wait for {doing}" if any(worker.transaction for worker in self.everybody) else None
 
     def _open_at(self, host: str) -> Script:  # describes a transaction that is still open at this broker, if any
-        response = yield self.asked(ListTransactionsRequest(state_filters=[*OPEN_STATES]), host=host)
+        response = yield self.send_request(ListTransactionsRequest(state_filters=[*OPEN_STATES]), host=host)
         if isinstance(response, Exception) or response.error_code:
             return f"{host} does not list its transactions"
         return next(
@@ -211,4 +213,4 @@ class Application(CheckedClient):
             check_disk(host, self.history)
         for transaction in self.history.transactions:
             if transaction.commit_asked and transaction.committed is None:
-                raise broken(f"no log has the records of {transaction.name}, which were acknowledged")
+                raise InvariantBroken(f"no log has the records of {transaction.name}, which were acknowledged")

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 
 # Every output and every committed offset begins with the name of its transaction.
 NAME = re.compile(rb"txn-(\d+):")
@@ -53,11 +53,11 @@ class Transaction:
 
 
 class History:
-    """All transactions of a run. Its methods raise InvariantBroken on a contradiction. `occurred` counts notable events."""
+    """All transactions of a run. Its methods raise InvariantBroken on a contradiction."""
 
     def __init__(self) -> None:
         self.transactions: list[Transaction] = []
-        self.occurred: Counter[str] = Counter()
+        self.event_counts: Counter[str] = Counter()
         # The committed transaction of each input, by partition and offset.
         self.processed: dict[tuple[int, int], Transaction] = {}
         self._epochs: dict[int, int] = {}  # the newest epoch of each producer id
@@ -69,7 +69,7 @@ class History:
     def named_in(self, data: bytes) -> Transaction:  # the transaction whose name is in a record value or offset metadata
         name_match = NAME.search(data)
         if name_match is None:
-            raise broken(f"no transaction has written {data!r}")
+            raise InvariantBroken(f"no transaction has written {data!r}")
         return self.transactions[int(name_match[1])]
 
     def identified(self, identity: Identity) -> None:
@@ -83,18 +83,18 @@ class History:
         """Record that `witness`, a client or a disk, has observed the outcome of a transaction."""
         observation = f"{transaction.name} is {'committed' if committed else 'aborted'} for {witness}"
         if transaction.committed not in (None, committed):
-            raise broken(f"{observation}, and {'aborted' if committed else 'committed'} for {transaction.witness}")
+            raise InvariantBroken(f"{observation}, and {'aborted' if committed else 'committed'} for {transaction.witness}")
         if committed and not transaction.commit_asked:
-            raise broken(f"{observation}, but its worker has not asked for a commit")
+            raise InvariantBroken(f"{observation}, but its worker has not asked for a commit")
         if transaction.committed is not None:
             return
         transaction.committed, transaction.witness = committed, witness
-        self.occurred["transaction committed" if committed else "transaction aborted"] += 1
+        self.event_counts["transaction committed" if committed else "transaction aborted"] += 1
         for index, offsets in transaction.inputs.items() if committed else ():
             for offset in offsets:
                 processor = self.processed.setdefault((index, offset), transaction)
                 if processor is not transaction:
-                    raise broken(
+                    raise InvariantBroken(
                         f"input {offset} of partition {index} is processed twice: by {processor.name} and {transaction.name}"
                     )
 
@@ -103,9 +103,9 @@ class History:
         transaction = self.named_in(value)
         output = transaction.outputs[value]
         if output.is_fenced:
-            raise broken(f"a fenced producer has written {value!r}")
+            raise InvariantBroken(f"a fenced producer has written {value!r}")
         if output.offset not in (None, offset):
-            raise broken(f"{value!r} stands at {output.offset} and again at {offset}")
+            raise InvariantBroken(f"{value!r} stands at {output.offset} and again at {offset}")
         output.offset = offset
         return transaction
 

@@ -64,12 +64,12 @@ class LateRequests(Client):
         what = f"late {type(sent.request).__name__.removesuffix('Request')}"
 
         def send() -> Script:
-            outcome = yield self.asked(sent.request, version_max=sent.version, host=sent.host)
+            outcome = yield self.send_request(sent.request, version_max=sent.version, host=sent.host)
             self.under_way -= 1
             if not isinstance(outcome, Exception):
-                self._history.occurred[what] += 1  # for the run's statistics
+                self._history.event_counts[what] += 1  # for the run's statistics
                 response = outcome.responses[0].partition_responses[0] if isinstance(outcome, ProduceResponse) else outcome
-                self._history.occurred[f"{what} refused"] += bool(getattr(response, "error_code", 0))
+                self._history.event_counts[f"{what} refused"] += bool(getattr(response, "error_code", 0))
 
         self.note(f"{what} to {sent.host}")
         self.under_way += 1

@@ -12,7 +12,7 @@ from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.markers import read_marker
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.replicas import LATEST
 from simulation.transactions.history import History
 from simulation.transactions.worker import OUTPUTS
@@ -37,7 +37,9 @@ def check_disk(host: Host, history: History, topics: Sequence[str] = TOPICS) -> 
             history.ended(transaction, committed=committed, witness=f"the marker after offset {offset} of {where}")
             # The newest index entries are not in the file yet, so ask the broker. A committed record must not be listed.
             if committed == any(aborted.producer_id == producer_id for aborted in log.aborted_among(range(offset, offset + 1))):
-                raise broken(f"{where}: the index of aborted transactions {'has' if committed else 'lacks'} offset {offset}")
+                raise InvariantBroken(
+                    f"{where}: the index of aborted transactions {'has' if committed else 'lacks'} offset {offset}"
+                )
 
 
 def _ended_records(where: str, segments: Iterable[bytes]) -> Iterator[tuple[int, Record, bool]]:
@@ -47,7 +49,7 @@ def _ended_records(where: str, segments: Iterable[bytes]) -> Iterator[tuple[int,
     for header, batch in (pair for content in segments for pair in iter_batches(content) if pair[0].is_transactional):
         producer_id = header.producer_id
         if header.producer_epoch < epochs.get(producer_id, 0):
-            raise broken(f"{where}: producer {producer_id} writes at {header.base_offset} in an epoch that has ended")
+            raise InvariantBroken(f"{where}: producer {producer_id} writes at {header.base_offset} in an epoch that has ended")
         epochs[producer_id] = header.producer_epoch
         if not header.is_control:
             pending.setdefault(producer_id, []).extend(iter_records(batch, header))
@@ -55,4 +57,4 @@ def _ended_records(where: str, segments: Iterable[bytes]) -> Iterator[tuple[int,
             yield from ((producer_id, record, marker.committed) for record in pending.pop(producer_id, ()))
     for producer_id, records in pending.items():
         if records:
-            raise broken(f"{where}: the transaction of producer {producer_id} at {records[0].offset} stays open")
+            raise InvariantBroken(f"{where}: the transaction of producer {producer_id} at {records[0].offset} stays open")

@@ -28,7 +28,7 @@ from tinykraft_wire.protocol.messages.txn_offset_commit import (
 from tinykraft_wire.record.builder import build_batch
 
 from simulation.consumer import REJOIN  # the errors after which a member has to join its group again
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.producer import BY_ID_SINCE  # the first Produce version with topic ids
 from simulation.script import GROUP_KEY, RETRY_MS, TRANSACTION_KEY, CheckedClient, Script, all_of  # Script: a generator
 from simulation.transactions.history import History, Identity, Output, Place, Transaction
@@ -109,8 +109,8 @@ class TransactionalProducer:
 
     def _set_identity(self, identity: Identity) -> None:
         if identity.producer_id == self.identity.producer_id and identity.epoch <= self.identity.epoch:
-            raise broken(f"{self._client.name}: after epoch {self.identity.epoch} it is given {identity.epoch}")
-        self._history.occurred["new producer id"] += self.identity.producer_id not in (-1, identity.producer_id)
+            raise InvariantBroken(f"{self._client.name}: after epoch {self.identity.epoch} it is given {identity.epoch}")
+        self._history.event_counts["new producer id"] += self.identity.producer_id not in (-1, identity.producer_id)
         self._client.note(f"{self.transactional_id} is producer {identity.producer_id} in epoch {identity.epoch}")
         self._history.identified(identity)
         self.identity, self._sequences, self.has_gap = identity, {}, False
@@ -138,7 +138,10 @@ class TransactionalProducer:
                 if delayed:
                     raise Refused(ErrorCode.REQUEST_TIMED_OUT)
                 outcomes = yield all_of(
-                    [self._client.asked(attempt.request, version_max=attempt.version, host=attempt.host) for attempt in attempts]
+                    [
+                        self._client.send_request(attempt.request, version_max=attempt.version, host=attempt.host)
+                        for attempt in attempts
+                    ]
                 )
                 # A restarted broker knows only a producer's last batch, and reports a retry of the one before it as out of order.
                 tolerates_out_of_order = is_retry and len(batches) > 1
@@ -218,7 +221,7 @@ class TransactionalProducer:
 
         yield from self._ask(request, self.protocol.txn_offset_commit, code_of, group=group)
         if is_fenced:
-            raise broken(f"a fenced producer has written the offsets of {transaction.name}")
+            raise InvariantBroken(f"a fenced producer has written the offsets of {transaction.name}")
 
     def end(self, transaction: Transaction, *, commit: bool) -> Script:
         """Commit or abort. If this raises Refused, the outcome of a commit is unknown."""
@@ -229,13 +232,13 @@ class TransactionalProducer:
         self._client.note(f"{'commits' if commit else 'aborts'} {transaction.name}")
         response = yield from self._ask(EndTxnRequest(**self._identity_fields, committed=commit), self.protocol.end_txn)
         self._history.ended(transaction, committed=commit, witness=f"the coordinator's answer to {name}")
-        self._history.occurred[f"{'commit' if commit else 'abort'} in {self.protocol.name}"] += 1
+        self._history.event_counts[f"{'commit' if commit else 'abort'} in {self.protocol.name}"] += 1
         if not self.protocol.adds:  # version 2 gets a new epoch after every transaction
             self._set_identity(Identity(response.producer_id, response.producer_epoch))
 
     def _is_fenced(self) -> bool:  # whether a newer epoch was given out; the simulation knows that, a real client would not
         is_fenced = self._history.is_fenced(self.identity)
-        self._history.occurred["a fenced producer goes on"] += is_fenced
+        self._history.event_counts["a fenced producer goes on"] += is_fenced
         return is_fenced
 
     def _ask(
@@ -264,12 +267,12 @@ class TransactionalProducer:
         if sent not in self._late.kept.get(self.transactional_id, ()):
             self._late.keep(self.transactional_id, sent)
         is_coordinator = client.oracle.coordinates(sent.host, TRANSACTION_STATE, self.transactional_id)
-        outcome = yield client.asked(sent.request, version_max=sent.version, host=sent.host)
+        outcome = yield client.send_request(sent.request, version_max=sent.version, host=sent.host)
         if isinstance(outcome, Response):
             # Ignore a replaced coordinator's response to an EndTxn of the older protocol (see the module's docstring).
             is_doubtful = sent.fits_any_transaction and isinstance(sent.request, EndTxnRequest) and not is_coordinator
             return None if is_doubtful else outcome
-        self._history.occurred["EndTxn unanswered"] += isinstance(sent.request, EndTxnRequest)
+        self._history.event_counts["EndTxn unanswered"] += isinstance(sent.request, EndTxnRequest)
         if sent.fits_any_transaction:  # drop the request from the network, so that it cannot arrive in a later transaction
             client.simulation.wires.cut_connections(sent.host, client.name)
         return None
@@ -279,9 +282,9 @@ class TransactionalProducer:
         if code is ErrorCode.NONE:
             return True
         self._client.note(f"{what}: {code.name}")
-        self._history.occurred[code.name] += 1
+        self._history.event_counts[code.name] += 1
         if code in RETRIABLE:
             return False
         if code in REFUSALS | also_refusals:
             raise Refused(code)
-        raise broken(f"{self._client.name}: {what} ended in {code.name}")
+        raise InvariantBroken(f"{self._client.name}: {what} ended in {code.name}")

@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest,
 from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.records import iter_records
 
-from simulation.oracle import broken  # builds the InvariantBroken error that fails the run
+from simulation.oracle import InvariantBroken
 from simulation.replicas import LATEST  # the name of the compacted output topic
 from simulation.routes import Leader
 from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
@@ -112,7 +112,7 @@ class Reader(CheckedClient):
             isolation_level=READ_COMMITTED,
             topics=[FetchTopic(topic_id=self._topic_id, partitions=[partition])],
         )
-        response = yield self.asked(request, host=leader.host)
+        response = yield self.send_request(request, host=leader.host)
         if not isinstance(response, FetchResponse):
             return None
         data = response.responses[0].partitions[0]
@@ -120,24 +120,28 @@ class Reader(CheckedClient):
         # A replaced leader may lack offsets that its successor has served, so it may respond with OFFSET_OUT_OF_RANGE.
         is_replaced = code is ErrorCode.OFFSET_OUT_OF_RANGE and not self.oracle.leads(self._topic_id, self._index, leader.host)
         if code is not ErrorCode.NONE and code not in RETRIABLE and not is_replaced:
-            raise broken(f"{self.name}: a fetch at {offset} ended in {code.name}")
+            raise InvariantBroken(f"{self.name}: a fetch at {offset} ended in {code.name}")
         return data if code is ErrorCode.NONE else None
 
     def _check_response(self, reading: Reading, data: PartitionData) -> None:
         stable_offset, high_watermark = data.last_stable_offset, data.high_watermark
         if stable_offset > high_watermark:
-            raise broken(f"{self.name}: the last stable offset {stable_offset} is beyond the high watermark {high_watermark}")
-        self._history.occurred["a reader is held back"] += stable_offset < high_watermark
+            raise InvariantBroken(
+                f"{self.name}: the last stable offset {stable_offset} is beyond the high watermark {high_watermark}"
+            )
+        self._history.event_counts["a reader is held back"] += stable_offset < high_watermark
         aborted_batches = AbortedBatches(data.aborted_transactions)
         for header, batch in iter_batches(data.records or b""):  # type: ignore[arg-type]
             is_aborted = aborted_batches.is_aborted(header, batch)
             if header.next_offset > stable_offset:
-                raise broken(f"{self.name}: offset {header.last_offset} was given out, the last stable offset is {stable_offset}")
+                raise InvariantBroken(
+                    f"{self.name}: offset {header.last_offset} was given out, the last stable offset is {stable_offset}"
+                )
             reading.position = max(reading.position, header.next_offset)
             if header.is_control:  # a marker must be below every high watermark at which its transaction's records were served
                 name = reading.open.pop(header.producer_id, None)
                 if name is not None and header.base_offset >= (stable_watermark := self._stable_at[name]):
-                    raise broken(
+                    raise InvariantBroken(
                         f"{self.name}: {name} was stable at high watermark {stable_watermark}, its marker is {header.base_offset}"
                     )
                 continue
@@ -148,7 +152,7 @@ class Reader(CheckedClient):
                 self._stable_at[name] = min(high_watermark, self._stable_at.get(name, high_watermark))
                 witness = f"{self.name} at offset {record.offset}"
                 self._history.ended(transaction, committed=not is_aborted, witness=witness)
-                self._history.occurred["a reader drops an aborted record"] += is_aborted
+                self._history.event_counts["a reader drops an aborted record"] += is_aborted
                 reading.kept.add(value)
 
     def _check_complete(self, reading: Reading, data: PartitionData) -> None:
@@ -165,7 +169,7 @@ class Reader(CheckedClient):
                     expected[key] = (output.offset, output, bool(transaction.committed))
         for offset, output, is_committed in expected.values():
             if is_committed and offset < reading.position and output.value not in reading.kept:
-                raise broken(f"{self.name}: {output.value!r} was committed at {offset}, and is missing")
+                raise InvariantBroken(f"{self.name}: {output.value!r} was committed at {offset}, and is missing")
         has_passed_all = all(offset < reading.position for offset, _, _ in expected.values())
         if data.last_stable_offset == data.high_watermark and has_passed_all:
             self.read_all_ms = reading.began_ms

@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 
 from simulation.consumer import NAMED_UNTIL, REJOIN, Consumer, Rejoin, Timeouts  # REJOIN: the errors that end a membership
-from simulation.oracle import Oracle, broken  # the checker of responses, and the error that fails the run
+from simulation.oracle import InvariantBroken, Oracle
 from simulation.replicas import LATEST  # the name of the compacted output topic
 from simulation.script import RETRY_MS, CheckedClient, Script  # a Script is a generator; `yield` waits like `await`
 from simulation.transactions.history import History, Output, Place, Transaction
@@ -67,21 +67,23 @@ def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[in
     group = OffsetFetchRequestGroup(group_id=GROUP, topics=[OffsetFetchRequestTopics(name=INPUTS, partition_indexes=[*indexes])])
     is_coordinator = client.oracle.coordinates(host, CONSUMER_OFFSETS, GROUP)
     # NAMED_UNTIL is the last version that names topics. With `require_stable`, an open transaction causes a retriable error.
-    response = yield client.asked(OffsetFetchRequest(groups=[group], require_stable=True), version_max=NAMED_UNTIL, host=host)
+    response = yield client.send_request(
+        OffsetFetchRequest(groups=[group], require_stable=True), version_max=NAMED_UNTIL, host=host
+    )
     if isinstance(response, Exception):
         return None
     partitions: list[Any] = [partition for topic in response.groups[0].topics for partition in topic.partitions]
     if error_codes := [entry.error_code for entry in (response.groups[0], *partitions) if entry.error_code]:
         code = error_of(error_codes[0])
         if code not in RETRIABLE:
-            raise broken(f"{client.name}: OffsetFetch ended in {code.name}")
-        history.occurred[code.name] += 1
+            raise InvariantBroken(f"{client.name}: OffsetFetch ended in {code.name}")
+        history.event_counts[code.name] += 1
         return None
     for entry in partitions:
         if entry.committed_offset >= 0:  # the offset's metadata names the transaction that committed it
             history.ended(history.named_in(entry.metadata.encode()), committed=True, witness=f"the offsets of group {GROUP}")
         if is_coordinator and max(entry.committed_offset, 0) < (floor := floors[entry.partition_index]):
-            raise broken(
+            raise InvariantBroken(
                 f"group {GROUP} stands at {entry.committed_offset} in {INPUTS}-{entry.partition_index}, {floor} was committed"
             )
     return {entry.partition_index: max(entry.committed_offset, 0) for entry in partitions} if is_coordinator else None
@@ -132,7 +134,7 @@ class Worker(Consumer):
             yield from self.producer.init()
             yield from super()._run()
         except Refused as why:
-            self._context.history.occurred["worker fenced"] += 1
+            self._context.history.event_counts["worker fenced"] += 1
             self._end(f"gives up: {why}")
 
     def _join(self) -> Script:
@@ -214,7 +216,9 @@ class Worker(Consumer):
             # Kafka's consumers send heartbeats from a thread, so ignore the response. A rebalance is noticed later.
             self._heartbeat_sent_ms = now_ms
             request = HeartbeatRequest(group_id=GROUP, generation_id=self.generation, member_id=self.member_id)
-            self.asked(request, host=self.coordinator, purpose="heartbeats")(lambda outcome: None)  # starts without waiting
+            self.send_request(request, host=self.coordinator, purpose="heartbeats")(
+                lambda outcome: None
+            )  # starts without waiting
         while self.stops_at is moment:
             self.stands_at = moment
             yield self.sleep(STANDING_MS)
