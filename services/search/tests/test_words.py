@@ -13,7 +13,7 @@ from unittest.mock import Mock
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from search import marking, queries, text
+from search import markdown, marking, queries, text
 from search.marking import Marker
 from searching import Index, marked
 
@@ -175,7 +175,7 @@ def test_any_text_is_a_query_and_finds_its_own_title(index: Index, typed: str) -
     ],
 )
 def test_excerpt_shows_the_part_with_the_most_query_words(content: str, begins: str, ends: str) -> None:
-    shown = Marker(queries.parse("서울 부산")).excerpt(text.plain(content))
+    shown = Marker(queries.parse("서울 부산")).excerpt(markdown.to_plain_text(content))
     assert sorted(marked(shown._asdict())) == ["부산", "서울"]
     assert shown.text.startswith(begins) and shown.text.endswith(ends) and len(shown.text) <= 202
 

@@ -16,6 +16,8 @@ ALIASES = {
     "search.projection:comment_written": "search._retired:comment_written",
     "search.rebuilding:alone": "search.rebuilding:rebuild_lock",
     "search.text:SINGULAR_MIN": "search.english:SINGULAR_MIN",
+    "search.text:plain": "search.markdown:to_plain_text",
+    "search.text:shown": "search.markdown:to_excerpt_text",
     "search.text:singular": "search.english:singular",
     "search.selectors:Page.standing": "freshness",
     "search.selectors:Page.__init__(standing)": "freshness",  # A parameter.

@@ -13,7 +13,7 @@ from board_events.fields import OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS
 from board_rules.reading.policy import Scope
 from servicekit.db import advisory_locks, plain_sql
 
-from search import text
+from search import markdown, text
 from search.engines import run
 from search.tables import Generation
 
@@ -101,7 +101,8 @@ def _terms(entry: Entry) -> list[str]:
     optional = []
     for value in entry.optional_texts() + entry.poll_lines():
         optional += [*text.terms(text.fold(text.composed(value))), "|"]
-    return [*filters, *in_title(title), *title, "|", *optional, *text.terms(text.fold(text.plain(entry.content or "")))]
+    content = text.terms(text.fold(markdown.to_plain_text(entry.content or "")))
+    return [*filters, *in_title(title), *title, "|", *optional, *content]
 
 
 class Entries:

@@ -17,7 +17,7 @@ from board_rules.reading import lag
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.rest.problems import Unavailable
 
-from search import owners, queries, ranking, text
+from search import markdown, owners, queries, ranking, text
 from search.engines import Match
 from search.entries import PLACE_MAX, EmptiedHeading, Entries, Entry, first_place
 from search.marking import Marked, Marker
@@ -151,10 +151,10 @@ def _excerpt(entry: Entry, marker: Marker) -> Marked:
         parts = [*other_texts, shown_content, poll]
         return marker.excerpt(" ".join(filter(None, parts)))
 
-    excerpt = excerpt_with(text.shown(content, shortens_quotations=True))
+    excerpt = excerpt_with(markdown.to_excerpt_text(content, shortens_quotations=True))
     if excerpt.marks or ">" not in content:  # `>` begins a quotation in Markdown.
         return excerpt
-    with_quotations = excerpt_with(text.shown(content))
+    with_quotations = excerpt_with(markdown.to_excerpt_text(content))
     return with_quotations if with_quotations.marks else excerpt
 
 

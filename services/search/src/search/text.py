@@ -4,6 +4,7 @@ Korean spacing varies, so a run of syllables is read without its spaces. Its ter
 its last syllable: `정기 모임` is `정 정기 기모 모임 임`. Chinese, Japanese and Thai are read the same way. Other words are one
 term each, and so is a symbol: `C++` is `c + +`. After a text's terms come its variants: extra terms for Korean words of up to
 three syllables, for abbreviations, and for numbers without their separators (ADR 0103).
+The texts must be plain ones; `markdown` removes the syntax of a post first.
 
 A change of the terms needs a new format version (`tables.SHAPE`), because SQLite removes a text by the terms it was added with.
 """
@@ -14,8 +15,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from board_rules import excerpts
-from board_rules.masks import mask, masked, unmask
 from servicekit.rest.normalizing import TooManyMarks, nfc
 
 from search import english, korean
@@ -39,8 +38,6 @@ NEIGHBOUR_MAX = 8
 BREAK = "|"
 # Variants are cut off at this size: PostgreSQL allows 1 MB of distinct terms for a text, and its own terms may need half of that.
 VARIANT_BYTES_MAX = 450_000
-# The web service's default alt texts of a picture, in each language. They are not indexed.
-_DEFAULT_DESCRIPTIONS = ("Picture", "사진")
 # The only ASCII characters in terms, besides letters and digits. All others count as punctuation, and become spaces.
 SYMBOLS = "#$%&+<=@"
 WORD_MAX = 64  # Longer words are truncated.
@@ -50,32 +47,20 @@ _IGNORED = re.compile("[\u0300-\u036f\u115f\u1160\ufe00-\ufe0f]")
 _LATIN_OR_GREEK = re.compile("[\u00c0-\u024f\u0386-\u03ce\u1e00-\u1fff]")
 _BASE_LETTERS = {"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"}  # Unicode does not decompose these.
 _HALF_WIDTH_KANA = re.compile("[\uff66-\uff9d][\uff9e\uff9f]")  # A kana and its voicing mark, which only NFKC joins.
-# The patterns below find Markdown syntax ("marks"). Every pattern is bounded, so that a text is read in linear time.
-_LINK = re.compile(r"(!?)\[([^\[\]\n]{0,1000})\]\(([^()\n]{0,2000})\)")  # Groups: the `!` of a picture, the label, the URL.
-_LINE_MARKS = re.compile(r"^ {0,3}(?:#{1,6}|>{1,9}|[-+*]) ", re.MULTILINE)  # The start of a heading, quotation or list item.
-_HEADING = re.compile(r"^ {0,3}#{1,6} ", re.MULTILINE)
-_CODE = re.compile(r"(```.*?```|`[^`\n]+`)", re.DOTALL)
-_ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")  # A backslash before ASCII punctuation.
-# Group 1 is the mark (`*`, `**`, `***` or `~~`), and 2 the text between a pair of them. Not `2**10`, `J*n` or `hello~~`.
-_EMPHASIS = re.compile(r"((?<![*0-9A-Za-z])\*{2,3}|(?<![*\w])\*|(?<![~\w])~~)([^*~\s][^*~\n]{0,500})(?<!\s)\1")
-# Looks like Markdown, but pages show it literally: `>>> apply`, `+ extra`, `- 3,000`, `- end -`, `*^^*` and `[News](update)`.
-_NO_MARK = re.compile(
-    r"^>>+ |^\+ |^([-*]) (?=[0-9]|.{0,200} \1$)|(?<!\*)\*[^\w\s*`]{1,8}\*|\](?=\([^()./#\n]{0,2000}\))", re.MULTILINE
-)
 
 
 class _Folding(dict[int, str]):
     """A lazy table for `str.translate`. Each character is folded by itself, so offsets can be mapped back to the text."""
 
     def __missing__(self, code: int) -> str:
-        folded = "".join(map(_kept, unicodedata.normalize("NFKC", unicodedata.normalize("NFKC", chr(code)).casefold())))
+        folded = "".join(map(_fold_character, unicodedata.normalize("NFKC", unicodedata.normalize("NFKC", chr(code)).casefold())))
         if len(self) < FOLDED_MAX:
             self[code] = folded
         return folded
 
 
-def _kept(character: str) -> str:
-    """Fold one character: a letter loses its accent, punctuation becomes a space, and an invisible character vanishes."""
+def _fold_character(character: str) -> str:
+    """A letter loses its accent, punctuation becomes a space, and an invisible character vanishes."""
     category = unicodedata.category(character)
     if character.isascii():
         return character if character.isalnum() or character in f"{SYMBOLS}," else " "
@@ -95,43 +80,6 @@ def composed(text: str) -> str:
     with suppress(TooManyMarks):
         text = nfc(text)
     return _HALF_WIDTH_KANA.sub(lambda match: unicodedata.normalize("NFKC", match[0]), text)
-
-
-def plain(markdown: str) -> str:
-    """Convert Markdown roughly to one line of plain text. A picture becomes its alt text, and a link keeps its URL."""
-    parts = _CODE.split(_LINE_MARKS.sub("", markdown))  # Even parts are prose, and odd parts are code.
-    parts[::2], parts[1::2] = map(_prose, parts[::2]), (code.strip("`") for code in parts[1::2])
-    return composed(" ".join("".join(parts).split()))
-
-
-def shown(markdown: str, *, shortens_quotations: bool = False) -> str:
-    """Convert Markdown to one line for an excerpt. Unlike `plain`, it keeps marks that carry meaning, such as quotations."""
-    # `mask` and `masked` hide literal punctuation from the patterns, and `unmask` restores it.
-    parts = _CODE.split(_NO_MARK.sub(lambda match: masked(match[0]), mask(markdown)))
-    parts[::2] = map(_shown_prose, parts[::2])
-    parts[1::2] = (code if code.startswith("```") else masked(code[1:-1]) for code in parts[1::2])
-    lines = list(excerpts.lines_of("".join(parts)))
-    if shortens_quotations:
-        lines = excerpts.shorten_quotations(lines, excerpts.LENGTH_MAX)
-    return composed(unmask(excerpts.one_line(lines)))
-
-
-def _shown_prose(markdown: str) -> str:
-    text = _ESCAPE.sub(lambda escape: masked(escape[1]), _HEADING.sub("", markdown))
-    text = _LINK.sub(_link_text, text)
-    return _EMPHASIS.sub(lambda match: match[0] if match[1] == "~~" else match[2], text)  # Strikethrough changes the meaning.
-
-
-def _link_text(link: re.Match[str]) -> str:
-    picture_mark, label, url = link.groups()
-    if not picture_mark:
-        return f" {label} " if url.startswith("/files/") else f"{label} ({url})"  # An attachment's URL is not worth searching.
-    return " " if label in _DEFAULT_DESCRIPTIONS else f" {label} "
-
-
-def _prose(markdown: str) -> str:
-    text = _LINK.sub(_link_text, markdown)
-    return _ESCAPE.sub(r"\1", _EMPHASIS.sub(r"\2", text))
 
 
 def fold(text: str) -> str:
