@@ -7,6 +7,12 @@ Also kept only for released programs: `learn.state.Gate.MEMBER`, the module `pag
 
 ALIASES = {
     "board_web.accounts.limits:IPV6_PREFIX": "board_web.networks:IPV6_PREFIX",
+    "board_web.accounts.names:KEY_MAX": "board_web.accounts.name_keys:KEY_MAX",
+    "board_web.accounts.names:RESERVED_WORDS": "board_web.accounts.reserved_names:RESERVED_WORDS",
+    "board_web.accounts.names:is_reserved": "board_web.accounts.reserved_names:is_reserved",
+    "board_web.accounts.names:look_alike": "board_web.accounts.name_keys:look_alike",
+    "board_web.accounts.names:plain": "board_web.accounts.name_keys:plain",
+    "board_web.accounts.names:skeleton": "board_web.accounts.name_keys:skeleton",
     "board_web.asgi_helpers": "servicekit.rest.serving.asgi",
     "board_web.elastic_threads": "servicekit.runtime.elastic_threads",
     "board_web.server.protocol": "servicekit.rest.serving.protocol",

@@ -12,7 +12,9 @@ from itertools import product
 import pytest
 from board_rules import mentions
 from board_web.accounts.api import SCRIPT_LETTERS
-from board_web.accounts.names import fold, is_reserved, look_alike, parse_name, skeleton
+from board_web.accounts.name_keys import fold, look_alike, skeleton
+from board_web.accounts.names import parse_name
+from board_web.accounts.reserved_names import is_reserved
 from servicekit.rest.problems import BadInput
 
 

@@ -10,7 +10,8 @@ from servicekit.outbox.publishing import now, publish, unit_of_work
 
 from board_web.accounts import events, selectors
 from board_web.accounts.models import FormerName, User
-from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
+from board_web.accounts.name_keys import TYPED_MAX, fold, plain, skeleton
+from board_web.accounts.names import could_be_stored
 
 RESERVATION = name_history.RESERVATION  # The texts of the pages repeat this.
 

@@ -16,7 +16,7 @@ from servicekit.outbox.publishing import now
 from servicekit.rest.identity import CLOCK_SKEW
 
 from board_web.accounts.models import Attempts, User
-from board_web.accounts.names import fold
+from board_web.accounts.name_keys import fold
 from board_web.networks import network_of
 
 LOG_IN_WINDOW = timedelta(minutes=5)

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from servicekit.rest.problems import BadInput
 
-from board_web.accounts import names
+from board_web.accounts import names, reserved_names
 
 _SUFFIX = re.compile(r"(jr|sr|ii|iii|iv|ph\.?d|m\.?d|esq)\.?", re.IGNORECASE)
 _REMARK = re.compile(r'\(.*?\)|\[.*?\]|".*?"|“.*?”')
@@ -38,6 +38,6 @@ def account_name(listed: str) -> str:
     for form in forms:
         with suppress(BadInput):
             name = names.parse_name(form)
-            if not names.is_reserved(name):
+            if not reserved_names.is_reserved(name):
                 return name
     return ""

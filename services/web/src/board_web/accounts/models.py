@@ -9,7 +9,8 @@ from django.utils import timezone
 from django.utils.crypto import salted_hmac
 from servicekit.envelope import format_time
 
-from board_web.accounts.names import KEY_MAX, NAME_MAX, fold
+from board_web.accounts.name_keys import KEY_MAX, fold
+from board_web.accounts.names import NAME_MAX
 
 NOTE_MAX = 60
 INVITATION_MESSAGE_MAX = 2000
@@ -33,11 +34,11 @@ class User(AbstractBaseUser):
 
     id = models.BigIntegerField(primary_key=True)
     name = models.CharField(max_length=NAME_MAX)
-    # `names.fold(name)`: the name normalized for case and width.
+    # `name_keys.fold(name)`: the name normalized for case and width.
     folded_name = models.CharField(max_length=NAME_MAX, unique=True)
-    # `names.skeleton(name)`: equal for look-alike names. None if an older account already had the same skeleton.
+    # `name_keys.skeleton(name)`: equal for look-alike names. None if an older account already had the same skeleton.
     skeleton = models.CharField(max_length=KEY_MAX, unique=True, null=True)
-    # `names.plain(name)`: the name without accents. Empty if release 0.12 created the account during a rolling upgrade.
+    # `name_keys.plain(name)`: the name without accents. Empty if release 0.12 created the account during a rolling upgrade.
     plain_name = models.CharField(max_length=KEY_MAX, default="", db_default="", db_index=True)
     # Optional, for logging in and for mail. It is never shown to others or put into an event.
     email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")

@@ -9,7 +9,8 @@ from servicekit.rest.problems import FieldForbidden
 from board_web import own_changes
 from board_web.accounts import events, former_names, past_names, selectors, services, standing
 from board_web.accounts.models import User
-from board_web.accounts.names import fold, parse_name, plain, skeleton
+from board_web.accounts.name_keys import fold, plain, skeleton
+from board_web.accounts.names import parse_name
 
 INTERVAL = timedelta(days=30)  # The texts of the pages repeat this.
 

@@ -14,7 +14,8 @@ from servicekit.db.long_lists import long_list
 
 from board_web.accounts import past_names
 from board_web.accounts.models import Departure, User
-from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
+from board_web.accounts.name_keys import TYPED_MAX, fold, plain, skeleton
+from board_web.accounts.names import could_be_stored
 
 LEFT = ""  # The name that `names_of` returns for a member who has left: a deleted account, which has a `Departure` row.
 KNOWN_MAX = 10_000  # The size of each cache.

@@ -1,7 +1,7 @@
 """The business logic of accounts, independent of HTTP: signing up, logging in, and changing passwords and addresses.
 
 `admission` is the sign-up policy, `standing` changes staff rights and suspensions, and `unit_of_work` is a transaction in which
-`publish` adds Kafka events to the outbox. `fold`, `skeleton` and `plain` are a name's keys without case, look-alikes and accents.
+`publish` adds Kafka events to the outbox.
 """
 
 import logging
@@ -18,7 +18,9 @@ from servicekit.rest.problems import FieldConflict, FieldForbidden
 
 from board_web.accounts import admission, events, former_names, limits, second_factor, selectors, set_up, standing
 from board_web.accounts.models import FirstStaff, Invitation, User
-from board_web.accounts.names import fold, is_reserved, look_alike, parse_name, plain, skeleton
+from board_web.accounts.name_keys import fold, look_alike, plain, skeleton
+from board_web.accounts.names import parse_name
+from board_web.accounts.reserved_names import is_reserved
 
 log = logging.getLogger(__name__)
 PASSWORD_MAX = 128  # Bounds the time for hashing.

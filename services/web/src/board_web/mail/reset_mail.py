@@ -19,7 +19,8 @@ from servicekit.outbox.publishing import now, unit_of_work
 from board_web import deployment, task_rows
 from board_web.accounts import former_names, limits, resetting
 from board_web.accounts.models import User
-from board_web.accounts.names import could_be_stored, fold
+from board_web.accounts.name_keys import fold
+from board_web.accounts.names import could_be_stored
 from board_web.mail import mailer, pacing
 from board_web.mail.mail_html import Link
 from board_web.mail.models import ResetMail

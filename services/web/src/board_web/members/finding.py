@@ -7,7 +7,7 @@ from django.db.models import Case, Q, QuerySet, When
 from servicekit.db.ordering import CodePointOrder
 
 from board_web.accounts.models import User
-from board_web.accounts.names import fold, plain
+from board_web.accounts.name_keys import fold, plain
 from board_web.accounts.selectors import is_active
 
 SUGGESTIONS_MAX = 8

@@ -13,7 +13,7 @@ from servicekit.rest.problems import NotFound
 
 from board_web.accounts import profiles, standing
 from board_web.accounts.models import ABOUT_MAX, Profile, User
-from board_web.accounts.names import TYPED_MAX
+from board_web.accounts.name_keys import TYPED_MAX
 from board_web.members import finding
 from board_web.pictures import thumbnails
 from board_web.pictures.receiving import require_whole

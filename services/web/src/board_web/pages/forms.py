@@ -13,7 +13,7 @@ from servicekit.rest.problems import BadInput
 
 from board_web.accounts import services
 from board_web.accounts.models import User
-from board_web.accounts.names import TYPED_MAX
+from board_web.accounts.name_keys import TYPED_MAX
 from board_web.mail import smtp
 from board_web.mail.forms import offer
 from board_web.pages.poll_form import PollForm

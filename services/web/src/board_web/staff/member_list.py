@@ -13,7 +13,7 @@ from django.utils.translation import gettext as _
 from board_web.accounts import admission
 from board_web.accounts.listed_names import in_spoken_order
 from board_web.accounts.models import NOTE_MAX, User
-from board_web.accounts.names import fold
+from board_web.accounts.name_keys import fold
 from board_web.staff.lists import cells, exclusions, tables
 from board_web.staff.lists.columns import NO_COLUMN, Choice, Columns, detect
 from board_web.staff.lists.tables import Layout, Line

@@ -4,7 +4,7 @@ from typing import Any
 
 from django.db import migrations, models
 
-from board_web.accounts.names import skeleton
+from board_web.accounts.name_keys import skeleton
 
 
 def fill(apps: Any, schema_editor: Any) -> None:
