@@ -27,6 +27,7 @@ ALIASES = {
     "tinykraft.controller.features:TOO_OLD": "tinykraft.controller.features:CONTROLLER_TOO_OLD_MESSAGE",
     "tinykraft.controller.features:one_minimum": "tinykraft.controller.features:elr_safety_records",
     "tinykraft.controller.features:room_for_older_voter": "tinykraft.controller.features:features_to_disable_for_voter",
+    "tinykraft.controller.leaders:NAMED_MAX": "tinykraft.controller.leaders:LOGGED_PARTITIONS_MAX",
     "tinykraft.controller.manager:ControllerManager.door_closed": "node_down",
     "tinykraft.controller.manager:SIGNS_OF_LIFE": "tinykraft.controller.manager:LIVENESS_REQUESTS",
     "tinykraft.controller.sessions:BrokerSessions.answered": "response_sent",
@@ -112,6 +113,7 @@ ALIASES = {
     "tinykraft.server.fetching.fetch_readers:Reader.sent(one)": "result",
     "tinykraft.server.fetching.fetch_readers:ThrottledReader.sent(one)": "result",
     "tinykraft.server.frames:STRANGER_BYTES": "tinykraft.server.connections.frames:LOGIN_READ_BYTES",
+    "tinykraft.server.handlers.delete_records:UNKNOWN": "tinykraft.server.handlers.delete_records:NO_LOW_WATERMARK",
     "tinykraft.server.handlers.describe_share_group_offsets:Answer": (
         "tinykraft.server.handlers.describe_share_group_offsets:PartitionResponse"
     ),

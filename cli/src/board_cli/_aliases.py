@@ -112,6 +112,7 @@ ALIASES = {
     "board_cli.upkeep.republishing:SILENCE_SECONDS": "board_cli._retired:SILENCE_SECONDS",
     "board_cli.upkeep.uploads:bucket_of": "board_cli._retired:bucket_of",
     "board_cli.verify._catching_up": "board_cli.verify.catching_up",
+    "board_cli.verify.causes:BEGINNING": "board_cli.verify.causes:BEGINNING_LENGTH_MAX",
     "board_cli.verify.compare:compare_ledger(origins)": "owners",
     "board_cli.verify.compare:compare_views(origins)": "owners",
     "board_cli.verify.log_view:VIEW_TYPES": "board_cli._retired:VIEW_TYPES",

@@ -37,7 +37,7 @@ from tinykraft.metadata.topic_names import NAME_MAX
 PREFERRED, UNCLEAN = 0, 1  # The election types of an ElectLeaders request.
 # The most preferred-leader elections in one run; the rest wait for the next (Kafka's ``maxElectionsPerImbalance``).
 BALANCED_MAX = 1000
-NAMED_MAX = 10  # How many partitions one log line names.
+LOGGED_PARTITIONS_MAX = 10
 
 
 def elect_leaders(request: ElectLeadersRequest, context: DecisionContext) -> Result[Record, ElectLeadersResponse]:
@@ -157,9 +157,10 @@ def election_warnings(records: Iterable[Record], context: DecisionContext) -> li
         else:
             lines.append(f"unclean leader election of {_describe(context, topic, index, leader)}; records may be lost")
     if resumed:
-        more = f" and {len(resumed) - NAMED_MAX} more" if len(resumed) > NAMED_MAX else ""
+        named = ", ".join(resumed[:LOGGED_PARTITIONS_MAX])
+        more = f" and {len(resumed) - LOGGED_PARTITIONS_MAX} more" if len(resumed) > LOGGED_PARTITIONS_MAX else ""
         lines.append(
-            f"resuming {', '.join(resumed[:NAMED_MAX])}{more} from the most complete replica after an unclean shutdown; "
+            f"resuming {named}{more} from the most complete replica after an unclean shutdown; "
             "all committed records are kept, unless a machine or a disk failed too"
         )
     return lines

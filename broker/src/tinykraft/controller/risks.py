@@ -219,8 +219,8 @@ def of_voter_removal(node: int, remaining: int) -> Iterator[Risk]:
 def of_features(before: Mapping[str, int], after: Mapping[str, int]) -> Iterator[Risk]:
     """Yield the risks of lowering feature levels. `after` has only the levels that change."""
     for name, text in LOWERED_FEATURES.items():
-        needed = 2 if name == TRANSACTION_FEATURE else 1  # The lowest level that avoids the risk.
-        if after.get(name, needed) < needed <= before.get(name, 0):
+        lowest_safe_level = 2 if name == TRANSACTION_FEATURE else 1
+        if after.get(name, lowest_safe_level) < lowest_safe_level <= before.get(name, 0):
             yield Risk(name, f"at level {after[name]}, {text}")
 
 

@@ -11,7 +11,7 @@ TEXT_TYPES = (
     *("article.created", "article.updated", "article.hidden", "article.deleted"),
     *("comment.created", "comment.updated", "comment.deleted"),
 )
-BEGINNING = 100  # How many characters of a comment are kept.
+BEGINNING_LENGTH_MAX = 100
 IMPORT_MARK = 0xFFFE  # The last 16 bits of the ids of `./board import`, as in `servicekit.ids`.
 Key = tuple[str, str]  # "article" or "comment", and an id.
 
@@ -96,6 +96,6 @@ class Causes:
             text.version = version
             text.edited_by_staff = data.get("edited_by_staff", False)
             text.is_emptied = data.get("is_emptied", False)
-            text.beginning = None if content is None else data.get("title") or " ".join(content[:BEGINNING].split())
+            text.beginning = None if content is None else data.get("title") or " ".join(content[:BEGINNING_LENGTH_MAX].split())
             whole = f"{data.get('title', '')}\n{content or ''}"
             text.content = whole if re.search("[@＠]", whole) else ""

@@ -9,10 +9,10 @@ _QUOTATION_OR_CODE = re.compile(r"(?:\d{1,3}[.)]\s+)?>|```|~~~")
 
 def agrees(excerpt: str, text: str, *, is_whole: bool = True) -> bool:
     """Return whether the excerpt has the text's first letters and digits. `is_whole` is false for a truncated text."""
-    certain = _QUOTATION_OR_CODE.split(text, maxsplit=1)[0]  # The part of the text that every excerpt must begin with.
-    found, expected = (re.sub(r"\W", "", part) for part in (excerpt, certain))
+    required_start = _QUOTATION_OR_CODE.split(text, maxsplit=1)[0]
+    found, expected = (re.sub(r"\W", "", part) for part in (excerpt, required_start))
     may_be_shorter = "…" in excerpt or len(excerpt) >= EXCERPT_MIN
-    may_be_longer = certain != text or not is_whole
+    may_be_longer = required_start != text or not is_whole
     if not excerpt:
         return not re.search(r"\w", text) or text.lstrip().startswith(("```", "~~~"))
     return found == expected or (may_be_shorter and expected.startswith(found)) or (may_be_longer and found.startswith(expected))

@@ -1,6 +1,8 @@
 """Maps the former names in this package to today's, so that old imports keep working (see `tinykraft_wire.aliases`)."""
 
 ALIASES = {
+    "search.entries:CHECKED_TOGETHER": "search.entries:PERMISSION_BATCH_SIZE",
+    "search.marking:LEAD": "search.marking:LEADING_CONTEXT_MAX",
     "search.origins": "search.owners",  # A module.
     "search.consumer": "search.indexing",
     "search.positions:Standing": "search.positions:Freshness",  # A name in a module.

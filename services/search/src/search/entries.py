@@ -22,7 +22,7 @@ ARTICLE = 0  # The `comment_id` of an article.
 # article and a comment may have the same id.
 SEQUENCE_BITS = 12
 PLACE_MAX = 2**63 - 1
-CHECKED_TOGETHER = 100  # The batch size of the permission checks in `Entries.within`.
+PERMISSION_BATCH_SIZE = 100
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -142,8 +142,8 @@ class Entries:
 
     def within(self, scope: Scope, places: Sequence[int]) -> Iterator[int]:
         """Yield the places that a reader with this scope may read. Both the indexed and the current board must be readable."""
-        for start in range(0, len(places), CHECKED_TOGETHER):
-            batch = places[start : start + CHECKED_TOGETHER]
+        for start in range(0, len(places), PERMISSION_BATCH_SIZE):
+            batch = places[start : start + PERMISSION_BATCH_SIZE]
             rows = run(f"SELECT place, article_id, board_id FROM {self._table} WHERE place IN ({plain_sql.places(batch)})", batch)  # noqa: S608 - fixed names
             articles = {place: article_id for place, article_id, board_id in rows if board_id and scope.may_read_board(board_id)}
             readable = scope.readable(articles.values())

@@ -11,8 +11,8 @@ from board_rules.excerpts import ELLIPSIS, LENGTH_MAX, boundary, window
 from search.queries import Phrase
 from search.text import FOLDING, fold
 
-__all__ = ["ELLIPSIS", "LEAD", "MATCHES_MAX", "STARTS_MAX", "STEMMED_MAX", "WORK_MAX", "Marked", "Marker", "Span"]
-LEAD = 40  # The most characters that an excerpt has before its first match.
+__all__ = ["ELLIPSIS", "LEADING_CONTEXT_MAX", "MATCHES_MAX", "STARTS_MAX", "STEMMED_MAX", "WORK_MAX", "Marked", "Marker", "Span"]
+LEADING_CONTEXT_MAX = 40
 MATCHES_MAX = 50  # The most matches of one phrase that are highlighted in a text.
 # The most matches, of all phrases together, that are tried as the start of an excerpt. Each is compared with every phrase.
 STARTS_MAX = 250
@@ -48,11 +48,13 @@ class Marker:
         starts = sorted(start for spans in matches for start, _ in spans[: STARTS_MAX // len(matches)])
         anchor = max(starts, key=lambda start: sum(_has_one_near(spans, start) for spans in matches), default=0)
         begin = 0
-        if anchor > LEAD and len(text) > LENGTH_MAX:
-            space = text.find(" ", anchor - LEAD, anchor)
-            begin = boundary(text, space + 1 if space >= 0 else anchor - LEAD)  # Goes back to the start of a word.
-            if anchor - begin > LENGTH_MAX - LEAD:  # The word is too long, as a URL may be. Start inside it, so the match shows.
-                begin = anchor - LEAD
+        if anchor > LEADING_CONTEXT_MAX and len(text) > LENGTH_MAX:
+            space = text.find(" ", anchor - LEADING_CONTEXT_MAX, anchor)
+            begin = boundary(text, space + 1 if space >= 0 else anchor - LEADING_CONTEXT_MAX)  # Goes back to the start of a word.
+            if (
+                anchor - begin > LENGTH_MAX - LEADING_CONTEXT_MAX
+            ):  # The word is too long, as a URL may be. Start inside it, so the match shows.
+                begin = anchor - LEADING_CONTEXT_MAX
             elif text[begin] == " ":
                 begin += 1
         prefix, part, suffix = window(text, begin)  # Prefix and suffix mark the cuts with an ellipsis.
@@ -85,7 +87,7 @@ class Marker:
 
 def _has_one_near(spans: Sequence[Span], start: int) -> bool:  # Whether an excerpt from `start` would show a span.
     index = bisect_left(spans, (start, 0))
-    return index < len(spans) and spans[index][1] <= start + LENGTH_MAX - LEAD
+    return index < len(spans) and spans[index][1] <= start + LENGTH_MAX - LEADING_CONTEXT_MAX
 
 
 def _merged(matches: Sequence[Sequence[Span]]) -> list[Span]:  # Joins ranges that overlap or touch.

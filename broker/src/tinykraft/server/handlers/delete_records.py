@@ -23,7 +23,7 @@ from tinykraft.server.handler_support.repeats import without_repeats
 from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
 
 HIGH_WATERMARK = -1  # As the offset in a request: delete everything up to the high watermark.
-UNKNOWN = -1  # The low watermark (the lowest start offset among the replicas) of a partition with an error.
+NO_LOW_WATERMARK = -1  # For a partition with an error.
 
 
 def handle(request: DeleteRecordsRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
@@ -55,7 +55,7 @@ def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: 
             count += 1
             if count % PARTITIONS_PER_STEP == 0:
                 yield
-            result = DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=UNKNOWN)
+            result = DeleteRecordsPartitionResult(partition_index=item.partition_index, low_watermark=NO_LOW_WATERMARK)
             results.partitions.append(result)
             try:
                 if not is_allowed:

@@ -25,8 +25,8 @@ def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContext, bro
         check_request(len(request.topics), broker)  # Raises if share groups (KIP-932) are off, or the request is too large.
         shares = shares_of(request.group_id, broker)  # The group's coordinator on this broker.
         group = shares.find(request.group_id)
-        known = group.partitions.topics  # The ids of the topics in which the group has offsets.
-        checked = [_checked(topic.topic_name, known, context, broker) for topic in request.topics]
+        ids_with_offsets = group.partitions.topics
+        checked = [_checked(topic.topic_name, ids_with_offsets, context, broker) for topic in request.topics]
         # As in Kafka, a repeated topic is deleted once, and refused each time.
         topics = [*{index if topic.error_code else topic.topic_id: topic for index, topic in enumerate(checked)}.values()]
         shares.delete_offsets(group, frozenset(topic.topic_id for topic in topics if not topic.error_code), deleted)
@@ -36,11 +36,11 @@ def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContext, bro
 
 
 def _checked(
-    name: str, known: frozenset[UUID], context: RequestContext, broker: BrokerServices
+    name: str, ids_with_offsets: frozenset[UUID], context: RequestContext, broker: BrokerServices
 ) -> DeleteShareGroupOffsetsResponseTopic:
     try:
         topic_id = find_topic(name, READ_TOPIC, context, broker).topic_id
-        if topic_id not in known:
+        if topic_id not in ids_with_offsets:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "There is no offset information to delete.")
     except KafkaError as error:
         return DeleteShareGroupOffsetsResponseTopic(topic_name=name, error_code=error.code, error_message=error.message)

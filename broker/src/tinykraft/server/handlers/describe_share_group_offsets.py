@@ -43,19 +43,19 @@ LAG_MAX = 2**63 - 1  # A start offset may be any negative number, and the lag mu
 def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
     response = DescribeShareGroupOffsetsResponse()
     item_count = sum(1 + sum(1 + len(topic.partitions) for topic in group.topics or ()) for group in request.groups)
-    listed: Counter[str] = Counter()  # how often each group's full list of topics was asked for
-    left = 1  # the pending groups, plus one until the loop below ends
+    full_descriptions: Counter[str] = Counter()
+    pending_groups = 1  # Starts at one, so that no response is sent before the loop below has ended.
 
     def settled() -> None:
-        nonlocal left
-        left -= 1
-        if left == 0:
+        nonlocal pending_groups
+        pending_groups -= 1
+        if pending_groups == 0:
             context.respond(response)
 
     for asked in request.groups:
         if asked.topics is None:
-            listed[asked.group_id] += 1
-            if listed[asked.group_id] > DESCRIPTIONS_MAX:
+            full_descriptions[asked.group_id] += 1
+            if full_descriptions[asked.group_id] > DESCRIPTIONS_MAX:
                 continue
         group = DescribeShareGroupOffsetsResponseGroup(group_id=asked.group_id)
         response.groups.append(group)
@@ -68,11 +68,11 @@ def handle(request: DescribeShareGroupOffsetsRequest, context: RequestContext, b
         except KafkaError as error:
             group.error_code, group.error_message = error.code, error.message
         else:
-            left += 1
+            pending_groups += 1
             lookup.begin()
         yield
-    left -= 1
-    return DEFERRED if left else response
+    pending_groups -= 1
+    return DEFERRED if pending_groups else response
 
 
 def _wanted(

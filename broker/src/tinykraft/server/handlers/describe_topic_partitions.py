@@ -79,8 +79,8 @@ def _names(request: DescribeTopicPartitionsRequest, broker: BrokerServices) -> t
 
 
 def _missing(name: str) -> DescribeTopicPartitionsResponseTopic:
-    bad = topic_names.problem(name) is not None  # the name is not a legal topic name
-    code = ErrorCode.INVALID_TOPIC_EXCEPTION if bad else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    is_illegal_name = topic_names.problem(name) is not None
+    code = ErrorCode.INVALID_TOPIC_EXCEPTION if is_illegal_name else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     internal = name in topic_names.INTERNAL
     return DescribeTopicPartitionsResponseTopic(error_code=code, name=name, is_internal=internal)
 

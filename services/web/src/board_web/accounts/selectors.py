@@ -17,13 +17,13 @@ from board_web.accounts.models import Departure, User
 from board_web.accounts.name_keys import TYPED_MAX, fold, plain, skeleton
 from board_web.accounts.names import could_be_stored
 
-LEFT = ""  # The name that `names_of` returns for a member who has left: a deleted account, which has a `Departure` row.
-KNOWN_MAX = 10_000  # The size of each cache.
-KNOWN_SECONDS = 2.0  # The lifetime of cache entries, and so how long a name may still show after another process has deleted it.
+DELETED_ACCOUNT_NAME = ""  # `names_of` returns this for an account that has a `Departure` row.
+CACHE_ENTRIES_MAX = 10_000
+CACHE_TTL_SECONDS = 2.0  # A name may still show for this long after another process has deleted it.
 
 
 class Person(NamedTuple):
-    """What pages show of an author. `name` is LEFT for a deleted account, and None if there never was one."""
+    """What pages show of an author. `name` may be DELETED_ACCOUNT_NAME, and is None if there never was an account."""
 
     name: str | None
     is_staff: bool = False
@@ -33,8 +33,8 @@ class Person(NamedTuple):
 # Whom a word could mean, in the order of `NameHistory.candidates`, with their present names. A waiting account has None.
 Candidates = dict[Holder, str | None]
 
-_known = TTLCache[int, Person](KNOWN_MAX, KNOWN_SECONDS)  # By user id.
-_mentioned = TTLCache[str, Candidates](KNOWN_MAX, KNOWN_SECONDS)  # By the word after an `@`.
+_known = TTLCache[int, Person](CACHE_ENTRIES_MAX, CACHE_TTL_SECONDS)  # By user id.
+_mentioned = TTLCache[str, Candidates](CACHE_ENTRIES_MAX, CACHE_TTL_SECONDS)  # By the word after an `@`.
 _lock = threading.Lock()
 
 
@@ -71,7 +71,7 @@ def names_near(typed: str) -> list[str]:
 
 
 def names_of(user_ids: Iterable[int]) -> dict[int, str | None]:
-    """Map user ids to names in at most one query: LEFT for a deleted account, and None if there never was one."""
+    """Map user ids to names in at most one query. A name may be DELETED_ACCOUNT_NAME, and is None for an unknown id."""
     return {user_id: person.name for user_id, person in people_of(user_ids).items()}
 
 
@@ -84,7 +84,9 @@ def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
         new_people = dict.fromkeys(new_ids, Person(None))
         wanted = long_list(new_ids)
         # Deleted accounts get constant columns (name, is_staff, picture), so that one UNION reads both tables.
-        departures = Departure.objects.filter(user_id__in=wanted).values_list("user_id", Value(LEFT), Value(False), Value(""))
+        departures = Departure.objects.filter(user_id__in=wanted).values_list(
+            "user_id", Value(DELETED_ACCOUNT_NAME), Value(False), Value("")
+        )
         picture = Case(When(is_active(), then="profile__picture_hash"))  # NULL for an inactive account.
         users = User._base_manager.filter(id__in=wanted)  # With imported authors, whose names are in a table of their own.
         rows = users.values_list("id", Coalesce("author__name", "name"), "is_staff", picture).union(departures, all=True)

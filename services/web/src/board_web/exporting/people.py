@@ -20,12 +20,12 @@ UNCONFIRMED = "unconfirmed address"  # `staff.lists.exclusions` knows the word, 
 
 def has_left(user_id: int) -> bool:
     """Whether the account is deleted. The services may still have its texts for a while, but no page shows them."""
-    return selectors.names_of([user_id])[user_id] == selectors.LEFT
+    return selectors.names_of([user_id])[user_id] == selectors.DELETED_ACCOUNT_NAME
 
 
 def name_of(user_id: int) -> str:
     name = selectors.names_of([user_id])[user_id]
-    if name == selectors.LEFT:
+    if name == selectors.DELETED_ACCOUNT_NAME:
         return FORMER_MEMBER
     return name or f"user {user_id}"
 

@@ -35,7 +35,7 @@ def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) ->
         item["writer"] = name or _("user %(id)s") % {"id": item["writer_id"]}
         item["has_page"] = bool(name) and not is_imported(item["writer_id"])
         item["by_imported_author"] = bool(name) and not item["has_page"]
-        if name == selectors.LEFT:  # The account was deleted.
+        if name == selectors.DELETED_ACCOUNT_NAME:
             _blank_out(item)
         elif item.get("deleted"):  # The `writer_id` of a deleted comment is a placeholder.
             item["writer"] = _("unknown author")

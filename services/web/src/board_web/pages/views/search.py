@@ -125,7 +125,7 @@ def count_of(results: SearchPage, shown: list[SearchHit]) -> int:
 def for_visitor(hits: list[SearchHit], blocked: frozenset[str]) -> list[SearchHit]:
     """Drop results by blocked users and deleted accounts. Others' comments on their posts get a placeholder title."""
     names = selectors.names_of(int(item[field]) for item in hits for field in ("writer_id", "article_writer_id"))
-    deleted_ids = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}  # LEFT: a deleted user's name.
+    deleted_ids = {str(user_id) for user_id, name in names.items() if name == selectors.DELETED_ACCOUNT_NAME}
     items = [item for item in hits if item["writer_id"] not in blocked | deleted_ids]
     people.add_names(items)
     for item in items:
