@@ -19,17 +19,15 @@ from board_cli.terminal import Terminal
 from running_board import ANSWER_TIMEOUT_SECONDS, embedded_board
 
 from bench.board import api_loads as loads
-from bench.board import two_commits
 from bench.board.api_sites import ARTICLES, MEMBERS, POST, BoardSite, Site, plain_site
 from bench.harness.http_load import Tally
-from bench.report import board_table, document
+from bench.report import board_table
 from bench.report.board_table import AtLeast
 from bench.report.table import Figures, rounded
 
 TITLE = "The REST API"
 PLAIN, TUNED, CACHED = "plain Django", "tuned Django", "Django with cache_page (stale data)"
 CONFIGURATIONS = {PLAIN: "default", TUNED: "tuned", CACHED: "cached"}
-EARLIER = "8a928ce76"  # The last commit before the gateway had a cache.
 DELAY = "from a post's 201 until read-view lists it, median, ms"
 POSTS_PER_SECOND = 10
 POLL_SECONDS = 0.002
@@ -98,9 +96,9 @@ SCREENS = Group(
     [TUNED],
 )
 ROWS = [row for group in (*READS, SCREENS) for row in group.rows]
-KEYS = [*(row.key for row in ROWS), "delay", "writes", "earlier"]
+KEYS = [*(row.key for row in ROWS), "delay", "writes"]
 BOUNDS: dict[str, float] = {f"{row.name}, ratio to {TUNED}": AtLeast(row.goal) for row in ROWS}
-BOUNDS |= {f"accepted posts, x {EARLIER}": AtLeast(1.2), DELAY: 40}
+BOUNDS |= {DELAY: 40}
 
 
 def arguments(argv: list[str]) -> argparse.Namespace:
@@ -133,7 +131,7 @@ def main(argv: list[str]) -> int:
 def measure(options: argparse.Namespace) -> list[Figures]:
     with ExitStack() as servers:
         peers = {name: servers.enter_context(plain_site(chosen, options.posts)) for name, chosen in CONFIGURATIONS.items()}
-        return [*_on_filled_board(peers, options), *_on_seeded_board(peers, options), *_beside_earlier_commit(options)]
+        return [*_on_filled_board(peers, options), *_on_seeded_board(peers, options)]
 
 
 @contextmanager
@@ -163,21 +161,6 @@ def _on_seeded_board(peers: Mapping[str, Site], options: argparse.Namespace) -> 
         site.board.must("seed")
         site.wait_until_applied()
         yield from _rounds(SCREENS, site, peers, options)
-
-
-def _beside_earlier_commit(options: argparse.Namespace) -> Iterator[Figures]:
-    """Compare the writes of two new boards, of which one runs the code of EARLIER."""
-    if "earlier" not in options.keys:
-        return
-    with two_commits.running(two_commits.earlier_checkout(EARLIER)) as earlier, two_commits.running(document.ROOT) as present:
-        sites = {EARLIER: BoardSite(earlier), "this checkout": BoardSite(present)}
-        for _ in range(options.rounds):
-            rates = []
-            for name, site in sites.items():
-                rates.append(_checked(f"accepted posts in {name}", loads.writes(site, 2 * options.seconds)).rate)
-                site.wait_until_applied()
-            before, now = rates
-            yield {f"accepted posts, x {EARLIER}": now / before, f"accepted posts in {EARLIER}, per s": before}
 
 
 def _rounds(group: Group, site: BoardSite, peers: Mapping[str, Site], options: argparse.Namespace) -> Iterator[Figures]:

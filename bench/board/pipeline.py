@@ -267,7 +267,7 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="./board bench pipeline", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3, help="default %(default)s")
     parser.add_argument("--writes", type=int, default=1500, help="the size of a backlog; other loads have half as many writes")
-    parser.add_argument("--only", choices=DATABASES, help="measure on this database, and replace only its rows")
+    parser.add_argument("--only", choices=DATABASES, help="measure only on this database; the results have SQLite's rows")
     parser.add_argument("--no-write", action="store_true", help="only print the results")
     options = parser.parse_args(argv)
     if options.rounds < 1 or options.writes < 2:

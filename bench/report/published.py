@@ -31,7 +31,7 @@ PARTS = {
     "Celery": ("all",),
     "Pages": ("seeded", "compose"),
     "The REST API": ("all",),
-    "The event pipeline": ("sqlite", "postgresql"),
+    "The event pipeline": ("sqlite",),
     "The inbox": ("all",),
     "A small server": ("all",),
     "Console": ("standalone",),

@@ -1,13 +1,13 @@
 """Derives the tables of docs/benchmarks.md, the page for users, from the full tables of bench/RESULTS.md.
 
-The page has a few rows in plain words, and no goals. Its values are copied as they are printed, and each ratio is their quotient.
+The page says in plain words how we compare with each peer. It repeats no measured value, and gives only the quotient of the two.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from bench.report.headlines import KILLED, MANY_PARTITIONS, WITHOUT_COMPILER, Tables, figure
-from bench.report.table import THEIRS, number, quotient, rounded
+from bench.report.table import number, quotient, rounded
 
 HIGHER, LOWER = "higher", "lower"
 # A ratio in this range counts as a tie. The page's text names it too.
@@ -19,7 +19,7 @@ JOB = "popular's job in {}, events per CPU-s"
 
 @dataclass(frozen=True)
 class Line:
-    """A row of the page. It shows the largest value of the rows `metrics` in the full table `table`."""
+    """A row of the page. It compares the largest value of the rows `metrics` in the full table `table`."""
 
     label: str
     better: str
@@ -35,47 +35,47 @@ def _lines(table: str, *lines: tuple[str, ...]) -> list[Line]:
 
 THREE_BROKERS = _lines(
     "Three brokers",
-    ("Start, until the first record is acknowledged (s)", LOWER, "start to first acknowledged record, s"),
-    ("Memory of one idle broker (MB)", LOWER, "memory idle, MB"),
-    ("Writing 1 kB records (MB/s)", HIGHER, "produce 1 kB, MB/s"),
-    ("Writing 100-byte records (MB/s)", HIGHER, "produce 100 B, MB/s"),
-    ("Time to write a single record (ms)", LOWER, "acknowledged p50, ms"),
-    ("Reading 1 kB records (MB/s)", HIGHER, "consume 1 kB, MB/s"),
-    ("Pause in writes after `kill -9` of a leader, worst case (s)", LOWER, *KILLED),
-    ("Pause in writes when a leader hangs (s)", LOWER, "leader stopped (SIGSTOP), s without acknowledgement"),
-    ("Moving 2 GB to other brokers (s)", LOWER, "2 GB moved, s"),
-    ("Time to write during that move, p99 (ms)", LOWER, "acknowledged p99 while 2 GB move, ms"),
-    ("Creating 1,000 partitions, until each accepts a write (s)", LOWER, "1,000 partitions created and written to, s"),
+    ("Time from the start until the first record is acknowledged", LOWER, "start to first acknowledged record, s"),
+    ("Memory of one idle broker", LOWER, "memory idle, MB"),
+    ("Writing 1 kB records", HIGHER, "produce 1 kB, MB/s"),
+    ("Writing 100-byte records", HIGHER, "produce 100 B, MB/s"),
+    ("Time to write a single record", LOWER, "acknowledged p50, ms"),
+    ("Reading 1 kB records", HIGHER, "consume 1 kB, MB/s"),
+    ("Pause in writes after `kill -9` of a leader, worst case", LOWER, *KILLED),
+    ("Pause in writes when a leader hangs", LOWER, "leader stopped (SIGSTOP), s without acknowledgement"),
+    ("Time to move 2 GB to other brokers", LOWER, "2 GB moved, s"),
+    ("Time to write during that move, p99", LOWER, "acknowledged p99 while 2 GB move, ms"),
+    ("Time to create 1,000 partitions, until each accepts a write", LOWER, "1,000 partitions created and written to, s"),
 )
 ONE_BROKER = _lines(
     "One broker",
-    ("Writing 1 kB records (MB/s)", HIGHER, "produce 1 kB, MB/s"),
-    ("Writing 1 kB records over TLS (MB/s)", HIGHER, "SASL_SSL, produce 1 kB, MB/s"),
-    ("Writing events (MB/s)", HIGHER, "produce 100 B events, plain, MB/s"),
-    ("Writing events with lz4 (MB/s)", HIGHER, "produce 100 B events, lz4, MB/s"),
-    ("Writing events with zstd (MB/s)", HIGHER, "produce 100 B events, zstd, MB/s"),
-    ("Writing events, installed without a compiler (MB/s)", HIGHER, WITHOUT_COMPILER),
-    ("CPU time to write events (s/GB)", LOWER, "produce 100 B events, plain, CPU-s per GB"),
-    ("CPU time to write events with lz4 (s/GB)", LOWER, "produce 100 B events, lz4, CPU-s per GB"),
-    ("CPU time to write events with zstd (s/GB)", LOWER, "produce 100 B events, zstd, CPU-s per GB"),
-    ("CPU time to compact events (s/GB)", LOWER, "compaction, plain, CPU-s per GB"),
-    ("CPU time of one write to 200 partitions (ms)", LOWER, MANY_PARTITIONS),
-    ("CPU time per record from 200 small producers (µs)", LOWER, "CPU of a single record from 200 producers, µs"),
-    ("CPU time to commit 10 offsets (µs)", LOWER, "CPU of a commit of 10 offsets, µs"),
-    ("Time to write a single record (ms)", LOWER, "acknowledged p50, ms"),
-    ("Time to write while 8 producers overload it, p99 (ms)", LOWER, "acknowledged p99 to 8 processes, ms"),
+    ("Writing 1 kB records", HIGHER, "produce 1 kB, MB/s"),
+    ("Writing 1 kB records over TLS", HIGHER, "SASL_SSL, produce 1 kB, MB/s"),
+    ("Writing events", HIGHER, "produce 100 B events, plain, MB/s"),
+    ("Writing events with lz4", HIGHER, "produce 100 B events, lz4, MB/s"),
+    ("Writing events with zstd", HIGHER, "produce 100 B events, zstd, MB/s"),
+    ("Writing events, installed without a compiler", HIGHER, WITHOUT_COMPILER),
+    ("CPU time to write events", LOWER, "produce 100 B events, plain, CPU-s per GB"),
+    ("CPU time to write events with lz4", LOWER, "produce 100 B events, lz4, CPU-s per GB"),
+    ("CPU time to write events with zstd", LOWER, "produce 100 B events, zstd, CPU-s per GB"),
+    ("CPU time to compact events", LOWER, "compaction, plain, CPU-s per GB"),
+    ("CPU time of one write to 200 partitions", LOWER, MANY_PARTITIONS),
+    ("CPU time per record from 200 small producers", LOWER, "CPU of a single record from 200 producers, µs"),
+    ("CPU time to commit 10 offsets", LOWER, "CPU of a commit of 10 offsets, µs"),
+    ("Time to write a single record", LOWER, "acknowledged p50, ms"),
+    ("Time to write while 8 producers overload it, p99", LOWER, "acknowledged p99 to 8 processes, ms"),
 )
 CELERY = _lines(
     "Celery",
-    ("Empty tasks that two workers finish (per s)", HIGHER, "tasks/s at prefetch 64"),
-    ("Tasks that one thread sends (per s)", HIGHER, "tasks/s that one thread sends"),
+    ("Empty tasks that two workers finish per second", HIGHER, "tasks/s at prefetch 64"),
+    ("Tasks that one thread sends per second", HIGHER, "tasks/s that one thread sends"),
 )
 PAGES = [
-    Line(f"CPU time of {view} (ms)", LOWER, "Pages", [POST_PAGE.format(case)], POST_PAGE.format("in django-machina"))
+    Line(f"CPU time of {view}", LOWER, "Pages", [POST_PAGE.format(case)], POST_PAGE.format("in django-machina"))
     for view, case in (("the first view", "at the first view"), ("a later view", "alone"))
 ]
 REST_API = [
-    Line(f"{label} (per s)", HIGHER, "The REST API", [f"{name}, per s"], f"{name} in tuned Django, per s")
+    Line(label, HIGHER, "The REST API", [f"{name}, per s"], f"{name} in tuned Django, per s")
     for label, name in (
         ("Reading a post again", "a post"),
         ("Reading a post for the first time", "a first read"),
@@ -87,40 +87,21 @@ CATCHING_UP = [
     Line(f"Events per CPU second, beside {peer}", HIGHER, "The event pipeline", [JOB.format("its worker")], JOB.format(peer))
     for peer in ("a bare confluent-kafka loop", "Quix Streams")
 ]
-WHOLE_BOARD = [
-    *_lines(
-        "Pages",
-        ("Memory of all processes after use (MB)", LOWER, "memory of the whole board after use, MB"),
-        ("CPU time while nobody uses it (% of a core)", LOWER, "CPU of the idle board, % of a core"),
-    ),
-    *_lines(
-        "The REST API", ("Time until a new post is listed (ms)", LOWER, "from a post's 201 until read-view lists it, median, ms")
-    ),
-    *_lines(
-        "A small server",
-        ("Memory that a small server must have free for it (MB)", LOWER, "smallest limit at which everything works, MB"),
-    ),
-]
-# The peer and the rows under each heading of the page.
-SECTIONS: dict[str, tuple[str | None, list[Line]]] = {
-    "Three brokers": (THEIRS, THREE_BROKERS),
-    "One broker": (THEIRS, ONE_BROKER),
-    "Celery": ("Valkey", CELERY),
-    "The REST API": ("tuned Django", REST_API),
-    "Catching up": ("the peer", CATCHING_UP),
-    "A post's page": ("django-machina", PAGES),
-    "The whole board": (None, WHOLE_BOARD),
+# The rows under each heading of the page.
+SECTIONS = {
+    "Three brokers": THREE_BROKERS,
+    "One broker": ONE_BROKER,
+    "Celery": CELERY,
+    "The REST API": REST_API,
+    "Catching up": CATCHING_UP,
+    "A post's page": PAGES,
 }
+HEADER = "| what is measured | better | ratio | we are |\n|---|---|---:|---|\n"
 
 
 def markdown(title: str, tables: Tables) -> str:
     """Return the table for the heading `title`. A value that the full tables lack is shown as not measured."""
-    peer, lines = SECTIONS[title]
-    header, alignment = ["what is measured", "better", "ours"], "|---|---|---:|"
-    if peer:
-        header, alignment = [*header, peer, "ratio", "we are"], f"{alignment}---:|---:|---|"
-    head, *body = (f"| {' | '.join(row)} |\n" for row in [header, *(_row(line, tables)[: len(header)] for line in lines)])
-    return f"{head}{alignment}\n{''.join(body)}"
+    return HEADER + "".join(f"| {' | '.join(_row(line, tables))} |\n" for line in SECTIONS[title])
 
 
 def _row(line: Line, tables: Tables) -> list[str]:
@@ -128,9 +109,9 @@ def _row(line: Line, tables: Tables) -> list[str]:
     ours = figure(rows, line.metrics, 1)
     theirs = figure(rows, [line.peer_metric], 1) if line.peer_metric else figure(rows, line.metrics, 2)
     if ours is None or theirs is None:
-        return [line.label, line.better, ours or NOT_MEASURED, theirs or NOT_MEASURED, "-", "-"]
+        return [line.label, line.better, "-", NOT_MEASURED]
     ratio = rounded(quotient(ours, theirs))
-    return [line.label, line.better, ours, theirs, ratio, _standing(number(ratio), line.better)]
+    return [line.label, line.better, ratio, _standing(number(ratio), line.better)]
 
 
 def _standing(ratio: float, better: str) -> str:

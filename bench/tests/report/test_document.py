@@ -151,13 +151,19 @@ def test_figure_in_the_readme_without_a_row_is_refused() -> None:
 
 def test_real_tables_have_exactly_the_rows_that_the_manual_uses() -> None:
     used = {*headlines.PARAGRAPH, ("Pages", pages.POPULAR_MEMORY)}  # docs/scaling.md calculates with popular's memory.
+    used.add(("Pages", "CPU of the idle board, % of a core"))  # docs/benchmarks.md links to it.
     used |= {(title, name) for title, names in headlines.ROWS for name in names}
-    for _, lines in summary.SECTIONS.values():
+    for lines in summary.SECTIONS.values():
         used |= {(line.table, name) for line in lines for name in (*line.metrics, line.peer_metric) if name}
     present = {(title, row[0]) for title in published.PARTS for row in Manual().rows(title)}
     assert used <= present
-    linked_as_a_whole = {"The REST API", "The event pipeline", "The inbox", "Console", "A large board"}
+    linked_as_a_whole = {"The REST API", "The event pipeline", "The inbox", "A small server", "Console", "A large board"}
     assert [name for title, name in present - used if title not in linked_as_a_whole] == []
+
+
+def test_real_tables_compare_with_no_earlier_commit() -> None:
+    names = [row[0] for title in published.PARTS for row in Manual().rows(title)]
+    assert [name for name in names if re.search(r"\b[0-9a-f]{7,}\b", name)] == []
 
 
 def test_every_row_of_the_real_tables_is_measured() -> None:
