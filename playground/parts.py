@@ -33,7 +33,7 @@ REAL_WORLD = (
 )
 # The wire library's modules for clients on real sockets and files.
 REAL_CLIENTS = (
-    *("access_tokens", "blocking", "client_file", "connecting", "failover", "file_lock"),
+    *("access_tokens", "blocking", "client_file", "config_providers", "connecting", "failover", "file_lock"),
     *("offers", "port_check", "process_exit", "rights", "security", "spelling"),
 )
 # Each source directory, and the path prefixes in it that are left out.

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 from tinykraft.cli.commands.node.start import load_config
 from tinykraft.config import BrokerConfig, ConfigError, providers
+from tinykraft_wire.client import config_providers
 
 PROVIDERS = """
 node.id=1
@@ -90,7 +91,7 @@ def test_a_file_that_cannot_be_read_is_named_with_the_reason(tmp_path: Path) -> 
 
 
 def test_allowed_paths_understand_the_drives_and_backslashes_of_windows(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(providers, "os", SimpleNamespace(path=ntpath))
+    monkeypatch.setattr(config_providers, "os", SimpleNamespace(path=ntpath))
     settings = {"config.providers": "dir", "config.providers.dir.class": providers.DIRECTORY}
     settings["config.providers.dir.param.allowed.paths"] = r"C:\allowed"
 

@@ -2,6 +2,7 @@
 
 The properties are validated before anything connects. An error names the setting, and never includes a secret. Properties that
 are not about security are ignored. `spelling` translates between the two sets of names. `ssl` is imported only for TLS.
+A value may refer to one of Kafka's config providers, as in `${env:NAME}`.
 """
 
 import os
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tinykraft_wire.client import jaas, spelling
+from tinykraft_wire.client import config_providers, jaas, spelling
 from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed
 from tinykraft_wire.client.login import MECHANISMS, OAUTHBEARER, PLAIN, BearerLogin, PlainLogin, SaslLogin, ScramLogin
 from tinykraft_wire.client.properties import decode, parse_properties
@@ -46,6 +47,7 @@ class ClientSecurity:
     @classmethod
     def of(cls, properties: Mapping[str, str]) -> "ClientSecurity":
         """Build it from `security.protocol`, `sasl.*` and `ssl.*`. Raises SecurityError if a setting is missing or invalid."""
+        properties = _resolved(properties)
         protocol = _protocol(properties)
         try:
             login, tokens = _login(properties) if protocol.startswith("SASL_") else (None, None)
@@ -88,8 +90,8 @@ PLAINTEXT = ClientSecurity()
 
 
 def is_security_setting(name: str) -> bool:
-    """Return whether a property name is about TLS or SASL."""
-    return name.startswith(("security.", "sasl.", "ssl.", "enable.ssl.", "enable.sasl."))
+    """Return whether a property name is about TLS or SASL, or declares the config providers that supply their secrets."""
+    return name.startswith(("security.", "sasl.", "ssl.", "enable.ssl.", "enable.sasl.", config_providers.PROVIDERS))
 
 
 def read_properties(path: str | os.PathLike[str]) -> dict[str, str]:
@@ -113,6 +115,7 @@ def jaas_file_sections() -> dict[str, list[jaas.LoginModule]]:
 
 def for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
     """Translate the security properties to settings for confluent-kafka. Raises SecurityError if they cannot be used."""
+    properties = _resolved(properties)
     protocol = _protocol(properties)
     settings = {"security.protocol": protocol}
     try:
@@ -126,6 +129,16 @@ def for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
     except ValueError as error:
         raise SecurityError(str(error)) from None
     return settings
+
+
+def _resolved(properties: Mapping[str, str]) -> dict[str, str]:
+    """Fill in the references of the security settings. The others may refer to values that only their application has."""
+    settings = {name: value for name, value in properties.items() if is_security_setting(name)}
+    try:
+        config_providers.check_declared(settings)
+        return {**properties, **config_providers.Providers(settings, os.environ, _read_text).resolved()}
+    except config_providers.ProviderError as error:
+        raise SecurityError(str(error)) from None
 
 
 def _protocol(properties: Mapping[str, str]) -> str:
