@@ -7,7 +7,7 @@ members of `Layout` (`deployment._former_members`).
 """
 
 ALIASES = {
-    "board_cli.clients.group_watch:INTERVAL_SECONDS": "tinykraft_cluster.monitor.polling:INTERVAL_SECONDS",
+    "board_cli.clients.group_watch:INTERVAL_SECONDS": "board_cli._retired:INTERVAL_SECONDS",
     "board_cli.clients.group_watch:POLLS_KEPT": "tinykraft_cluster.monitor.polling:POLLS_KEPT",
     "board_cli.clients.group_watch:Poll": "tinykraft_cluster.monitor.polls:Poll",
     "board_cli.clients.group_watch:WatchedGroup": "tinykraft_cluster.monitor.polls:WatchedGroup",

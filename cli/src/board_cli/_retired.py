@@ -12,6 +12,7 @@ from board_cli.supervisor.health import Condition
 from board_cli.upkeep.purging.task import drop_waiting_tasks
 
 VIEW_TYPES = ("article.viewed",)  # `verify` follows `popular.scoring.COUNTS`.
+INTERVAL_SECONDS = 1.0  # `groups` pauses between polls for as long as `Watch.pause_seconds` says.
 ROLES_FILE = ROOT / "deploy/compose/roles.yml"
 ACCEPT_SECONDS, SILENCE_SECONDS = 5.0, 3600.0  # The timeouts for a purge's step that ran in a worker.
 # The health texts of `./board status` begin with these words.

@@ -14,7 +14,7 @@ import pytest
 import requests
 import wheels
 from confluent_kafka import Consumer, Producer, TopicPartition
-from tinykraft.testing import BrokerProcess
+from tinykraft.testing import BrokerProcess, BrokerThread, Security
 from tinykraft_cluster.monitor.command import build_parser, main
 from tinykraft_cluster.monitor.http_server import CONNECTIONS_MAX
 from waiting import TIMEOUT_SECONDS, wait_until
@@ -67,6 +67,17 @@ def test_check_tells_a_dead_cluster_from_wrong_options(dead_address, tmp_path, c
     assert "but not both" in capsys.readouterr().err
 
 
+def test_check_logs_in_with_a_clients_file_and_names_a_refused_login(tmp_path, capsys) -> None:
+    with BrokerThread(security=Security("SASL_SSL", "SCRAM-SHA-512", users={"reader": ["describe group *"]})) as secured:
+        file = Path(secured.client("reader").properties_file)
+        assert check(secured.bootstrap_servers, "--command-config", str(file)) == 4
+        assert "the cluster has no group" in capsys.readouterr().out
+        wrong = tmp_path / "wrong.properties"
+        wrong.write_text(file.read_text().replace('"reader"', '"nobody"'))
+        assert check(secured.bootstrap_servers, "--command-config", str(wrong)) == 3
+        assert "check the user, password and certificates" in capsys.readouterr().out
+
+
 def test_server_listens_on_loopback_unless_a_host_is_named() -> None:
     def address(*words: str) -> tuple[str, int]:
         return build_parser().parse_args(["serve", "--bootstrap-server", "localhost:9092", *words]).listen
@@ -108,6 +119,7 @@ def test_server_reports_the_chosen_groups_and_an_outage(broker, tmp_path) -> Non
         finally:
             broker.resume()
         wait_until(lambda: 'group="behind"' in get(f"{url}/metrics").text, "the recovery")
+    assert "WARNING no broker answers" in (tmp_path / "log").read_text()
 
 
 def test_server_starts_during_an_outage_and_answers_despite_silent_clients(dead_address, tmp_path) -> None:
@@ -126,7 +138,8 @@ def test_monitor_installs_alone_in_under_30_megabytes(broker, tmp_path) -> None:
     environment = python.parents[1]
     wheels.must(tmp_path, python, "-m", "compileall", "-q", environment / "lib")  # pip does that by default.
     assert sum(path.lstat().st_blocks * 512 for path in environment.rglob("*")) < INSTALLED_BYTES_MAX
-    assert not list(environment.glob("lib/*/site-packages/django"))
+    packages = {path.name for path in environment.glob("lib/*/site-packages/*")}
+    assert packages & {"cryptography", "django"} == {"cryptography"}  # Without it, a store in PKCS12 would be refused.
     output = wheels.must(
         tmp_path, python.with_name("tinykraft-monitor"), "groups", "--bootstrap-server", broker.bootstrap_servers
     )

@@ -14,7 +14,7 @@ from tinykraft_cluster.command_options import CannotConnect, Unreachable, checke
 from tinykraft_cluster.monitor import check, notices, tables, text
 from tinykraft_cluster.monitor.errors import CannotAsk, ExitStatus, MonitorError
 from tinykraft_cluster.monitor.json_output import poll_json
-from tinykraft_cluster.monitor.polling import INTERVAL_SECONDS, Polls, poll_groups
+from tinykraft_cluster.monitor.polling import Polls, poll_groups
 from tinykraft_cluster.monitor.polls import Poll
 from tinykraft_cluster.monitor.request import Request
 from tinykraft_cluster.monitor.selection import GroupFilter
@@ -22,7 +22,7 @@ from tinykraft_cluster.progress import Cause, Progress, Status
 from tinykraft_cluster.samples import WINDOW_MS
 from tinykraft_cluster.values import Position
 
-_UNDECIDED_POLLS_MAX = 32  # `--json` polls this often at most, while a status awaits evidence.
+_UNDECIDED_SECONDS_MAX = 32  # `--json` polls this long at most, while a status awaits evidence.
 _INCOMPLETE_POLLS_MAX = 5
 _OTHER_COLUMNS_WIDTH, _NAME_WIDTH_MIN = 64, 16  # How `--watch` divides a window between the groups' names and the rest.
 
@@ -125,12 +125,14 @@ async def _complete_poll(polls: Polls) -> Poll:
 async def _decided_poll(polls: Polls) -> Poll:
     """Return a poll with rates, which need two. Only a whole window tells whether a lagging group is stuck. Raises CannotAsk."""
     poll = await anext(polls)
-    for count in range(1, _UNDECIDED_POLLS_MAX + 1):
+    began_at, seconds = time.monotonic(), 0.0
+    while seconds < _UNDECIDED_SECONDS_MAX:
         poll = await anext(polls)
+        seconds = time.monotonic() - began_at
         if poll.error:
             raise CannotAsk(poll.error)
         is_lagging = any(watched.progress.lag and watched.progress.status != Status.NO_MEMBERS for watched in poll.groups)
-        has_window = count * INTERVAL_SECONDS * 1000 >= WINDOW_MS
+        has_window = seconds * 1000 >= WINDOW_MS
         is_settled = poll.is_complete and not is_lagging
         if (has_window or is_settled) and not any(_awaits_evidence(watched.progress) for watched in poll.groups):
             break

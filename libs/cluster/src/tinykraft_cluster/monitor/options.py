@@ -30,13 +30,13 @@ def add_groups_options(command: argparse.ArgumentParser) -> None:
     command.epilog = _EXIT_STATUSES
     command.add_argument("group", nargs="?", metavar="GROUP", help="only this consumer group")
     mode = command.add_mutually_exclusive_group()
-    mode.add_argument("--watch", action="store_true", help="update every second, with status, rates and recent lag")
+    mode.add_argument("--watch", action="store_true", help="keep updating, with status, rates and recent lag")
     mode.add_argument("--check", action="store_true", help="watch for a while, and fail unless every group is then healthy")
     command.add_argument(
         "--seconds", type=_seconds, metavar="N", help=f"how long --check watches (default {CHECK_SECONDS_DEFAULT})"
     )
     command.add_argument(
-        "--json", action="store_true", help="print JSON, with status and rates; with --watch, a line each second"
+        "--json", action="store_true", help="print JSON, with status and rates; with --watch, a line for each poll"
     )
 
 

@@ -1,4 +1,4 @@
-"""Polls a cluster's consumer groups once a second, and assesses each with what the earlier polls have shown."""
+"""Polls a cluster's consumer groups every few seconds, and assesses each with what the earlier polls have shown."""
 
 import asyncio
 import time
@@ -14,7 +14,6 @@ from tinykraft_cluster.samples import Sample, sample_of, with_evidence
 from tinykraft_cluster.snapshots import NoResponse, Watch
 from tinykraft_cluster.values import Cluster
 
-INTERVAL_SECONDS = 1.0
 TIMEOUT_SECONDS = 3.0  # For each query to a broker.
 POLLS_KEPT = 18  # More than a window of rates, and few enough that their chart fits into 80 columns.
 
@@ -56,4 +55,4 @@ async def poll_groups(
                 cluster.cluster_id,
                 filtered_out=tuple(name for name in all_groups if name not in chosen),
             )
-            await asyncio.sleep(INTERVAL_SECONDS)
+            await asyncio.sleep(watch.pause_seconds())

@@ -78,23 +78,19 @@ async def serve(polls: Polls, group_filter: GroupFilter, host: str, port: int) -
 
 
 async def _follow(polls: Polls, latest: LatestPoll, group_filter: GroupFilter) -> None:
-    """Hand each poll to the pages, and log what has changed. `Watch` logs the failed queries itself."""
-    is_up: bool | None = None
+    """Hand each poll to the pages, and log what has changed."""
+    was_complete = False
     earlier_warnings: list[str] = []
     async with aclosing(polls):
         async for poll in polls:
             latest.replace(poll)
-            if poll.error and is_up is not False:
-                log.warning("%s", poll.error)
-            elif not poll.error and not is_up:
-                log.info("the cluster responds")
-            is_up = not poll.error
-            if poll.is_complete:
-                warnings = [*notices.missing_permissions(poll), *notices.unmatched_patterns(poll, group_filter)]
-                for warning in warnings:
-                    if warning not in earlier_warnings:
-                        log.warning("%s", printable(warning))
-                earlier_warnings = warnings
+            if poll.is_complete and not was_complete:
+                log.info("the cluster lists all its groups")
+            warnings = notices.warnings_of(poll, group_filter)
+            for warning in warnings:
+                if warning not in earlier_warnings:
+                    log.warning("%s", printable(warning))
+            was_complete, earlier_warnings = poll.is_complete, warnings
 
 
 def _address(host: str, port: int) -> str:

@@ -1,6 +1,6 @@
 """Plain text for a terminal or a pipe: aligned tables, and a screen that is redrawn in place.
 
-The board's other commands use rich for this. With its dependencies it would more than double the monitor's installation.
+The board's other commands use rich for this. With its dependencies it would take the monitor's installation over 30 MB.
 """
 
 import shutil
