@@ -3,10 +3,7 @@
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from django.urls import register_converter
 from servicekit.app_config import ServiceConfig
-
-from board_web.console.group_paths import GroupConverter
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -40,6 +37,3 @@ class ConsoleConfig(ServiceConfig):
     worker_components = (make_sampler,)  # Run by the background worker: polls the cluster.
     metric_sources = (("groups", group_metrics),)  # Called at each Prometheus scrape.
     after_purge = (forget_decisions,)  # Run by `manage.py purge`, which erases deleted data.
-
-    def ready(self) -> None:
-        register_converter(GroupConverter, "group")  # The routes of the console and of the lessons use it.

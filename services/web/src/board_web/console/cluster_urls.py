@@ -23,7 +23,8 @@ urlpatterns = [
     path("console/topics/<str:topic>/<int:partition>/<int:offset>", declare(Rule.SITE, single_record_pages.show), name="record"),
     path("console/topics/<str:topic>/search", declare(Rule.SITE, search_pages.show), name="search"),
     path("console/groups", declare(Rule.SITE, group_pages.show_all), name="groups"),
-    path("console/groups/<group:group>", declare(Rule.SITE, group_pages.show), name="group"),
+    # The id of a group may contain any character (`group_paths`).
+    path("console/groups/<path:group>", declare(Rule.SITE, group_pages.show), name="group"),
     path("console/history", declare(Rule.SITE, group_pages.show_history), name="history"),
     path("console/chart.js", declare(Rule.SITE, chart_library.serve), name="chart-library"),
     path("console/transactions", declare(Rule.SITE, transaction_pages.show), name="transactions"),

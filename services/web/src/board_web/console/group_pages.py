@@ -11,7 +11,7 @@ from tinykraft_cluster.samples import partition_name
 from tinykraft_cluster.values import SHARE, Group, total_lag
 from tinykraft_cluster.verdicts import Cause, Status
 
-from board_web.console import chart_library, dead_letters, descriptions, snapshots
+from board_web.console import chart_library, dead_letters, descriptions, group_paths, snapshots
 from board_web.console.access import readable
 from board_web.console.backend import backend
 from board_web.console.certainty import is_quorum_denied
@@ -68,6 +68,7 @@ def show_all(request: HttpRequest) -> HttpResponse:
 
 @readable
 def show(request: HttpRequest, group: str) -> HttpResponse:
+    group = group_paths.from_path(group)
     snapshot = snapshots.shown(request)
     details = snapshot.cluster.groups.get(group) or snapshot.cluster.share_groups.get(group)
     if details is None and not snapshot.cluster.groups_complete:

@@ -2,6 +2,7 @@
 
 Kafka allows every text as an id. Percent-encoding is not enough for all of them: browsers and proxies resolve the segments `.`
 and `..` even when they are encoded, and merge slashes. Such an id is written as `~` and its bytes in hexadecimal.
+A link passes the id through `to_path` or the template filter `group_path`, and the view through `from_path`.
 """
 
 from contextlib import suppress
@@ -26,11 +27,3 @@ def from_path(text: str) -> str:
 def _needs_hex(group_id: str) -> bool:
     has_special_segment = any(segment in ("", ".", "..") for segment in group_id.split("/"))
     return has_special_segment or not group_id.isprintable() or group_id.startswith(_PREFIX)
-
-
-class GroupConverter:
-    """The path converter `group`. `{% url %}` calls no converter here, so a template applies the filter `group_path`."""
-
-    regex = ".+"
-    to_python = staticmethod(from_path)
-    to_url = staticmethod(to_path)

@@ -20,7 +20,7 @@ from servicekit.rest.problems import Unavailable
 from tinykraft_cluster.values import SHARE, Cluster, Group
 
 from board_web.accounts.models import User
-from board_web.console import access, snapshots
+from board_web.console import access, group_paths, snapshots
 from board_web.learn import action_commands, control, group_rules, kafka_writes, reset_plans
 from board_web.learn.action_forms import DeleteForm, RecordForm, ResetForm
 from board_web.ui.forms import Form
@@ -74,6 +74,7 @@ def _run(request: HttpRequest, user: User) -> HttpResponse:
 def reset(request: HttpRequest, user: User, group: str) -> HttpResponse:
     """Preview the reset that the query describes. A POST to the same address makes it, unless it has another choice."""
     status = _require_actions()
+    group = group_paths.from_path(group)
     cluster, details = _find_group(request, group)
     if details.type == SHARE:
         raise Http404
@@ -99,7 +100,7 @@ def reset(request: HttpRequest, user: User, group: str) -> HttpResponse:
                 _refuse_during_drill()
                 kafka_writes.reset(group, moves)
                 log.info("account %d reset the offsets of the group %r", user.id, group)
-                return see_other(reverse("console:group", args=[group]))
+                return see_other(_group_url(group))
         except kafka_writes.Failed as error:
             form.add_error(None, str(error))
     service = status.services.get(group)
@@ -119,6 +120,7 @@ def reset(request: HttpRequest, user: User, group: str) -> HttpResponse:
 def delete(request: HttpRequest, user: User, group: str) -> HttpResponse:
     """Preview the deletion of a group, or with `?topic=` of its offsets there. A POST makes it, as for a reset."""
     status = _require_actions()
+    group = group_paths.from_path(group)
     cluster, details = _find_group(request, group)
     positions = [position for position in details.positions if position.committed is not None]
     topics = [] if details.type == SHARE else sorted({position.topic for position in positions})
@@ -140,12 +142,16 @@ def delete(request: HttpRequest, user: User, group: str) -> HttpResponse:
                 log.info("account %d deleted the offsets of the group %r for %s", user.id, group, topic or "all topics")
                 # Kafka also removes a group that has neither members nor offsets left.
                 remains = bool(topic) and len(topics) > 1
-                return see_other(reverse("console:group", args=[group]) if remains else reverse("console:groups"))
+                return see_other(_group_url(group) if remains else reverse("console:groups"))
         except kafka_writes.Failed as error:
             form.add_error(None, str(error))
     deleted = [position for position in positions if not topic or position.topic == topic]
     context = {"group": details, "topic": topic, "positions": deleted, "command": command}
     return _preview_page(request, "learn/delete.html", form, context)
+
+
+def _group_url(group: str) -> str:
+    return reverse("console:group", args=[group_paths.to_path(group)])
 
 
 def _find_group(request: HttpRequest, name: str) -> tuple[Cluster, Group]:

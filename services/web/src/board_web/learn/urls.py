@@ -12,7 +12,7 @@ urlpatterns = [
     path("console/drills", declare(Rule.SITE, views.show_drills), name="drills"),
     path("console/drills/<slug:name>", declare(Rule.SITE, views.drill), name="drill"),
     path("console/actions", declare(Rule.SITE, action_pages.actions), name="actions"),
-    path("console/actions/reset/<group:group>", declare(Rule.STAFF, action_pages.reset), name="reset-offsets"),
-    path("console/actions/delete/<group:group>", declare(Rule.STAFF, action_pages.delete), name="delete-group"),
+    path("console/actions/reset/<path:group>", declare(Rule.STAFF, action_pages.reset), name="reset-offsets"),
+    path("console/actions/delete/<path:group>", declare(Rule.STAFF, action_pages.delete), name="delete-group"),
     path("console/actions/send/<str:topic>", declare(Rule.STAFF, action_pages.send), name="send-record"),
 ]

@@ -38,7 +38,8 @@ class LocalSampler(Sampler):
                 self.has_sampled.set()
                 on_snapshot()
                 await asyncio.sleep(INTERVAL_SECONDS_MIN)  # The open pages are rendered meanwhile.
-                interval = min((time.process_time() - cpu_before) / CPU_SHARE, INTERVAL_SECONDS_MAX)
+                interval_by_cpu = min((time.process_time() - cpu_before) / CPU_SHARE, INTERVAL_SECONDS_MAX)
+                interval = max(interval_by_cpu, watch.pause_seconds())  # The latter limits the traffic from the brokers.
                 await asyncio.sleep(started_at + interval - time.monotonic())
 
     def _last_stored(self) -> None:

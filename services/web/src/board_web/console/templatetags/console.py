@@ -31,6 +31,7 @@ CACHE_ENTRIES = 2048
 SUFFIX = "-topic"  # Most topic names end with this, which is hidden on phones.
 # At most this many folded topics are named below the map. The filter finds the others.
 FOLDED_MAX = 40
+_LABEL_CHARACTERS_MAX = 30
 STEP_MS = 10_000  # How far the links to earlier and later snapshots jump.
 STATES = {  # The label of each replica state.
     "leader": gettext_lazy("Leader"),
@@ -140,11 +141,21 @@ def _lag(group: str, history: tuple[int | None, ...], current_lag: int | None, i
     return mark_safe(get_template("console/_lag.html").render(context))  # noqa: S308 - a rendered template
 
 
+@register.filter
+def map_label(name: str) -> SafeString:
+    """Shorten a long name in its middle, so that it does not push the map's other columns out of sight."""
+    if len(name) <= _LABEL_CHARACTERS_MAX:
+        return escape(name)
+    half = _LABEL_CHARACTERS_MAX // 2
+    return format_html('<span title="{}">{}…{}</span>', name, name[:half], name[-half:])
+
+
 @lru_cache(CACHE_ENTRIES)
 def _row(row: maps.Row, language: str) -> str:
     """Render a row. `language` is part of the cache key. Only the topic's name is untrusted. LSO: last stable offset."""
     topic = escape(row.topic)
-    name = f'{topic.removesuffix(SUFFIX)}<span class="long">{SUFFIX}</span>' if topic.endswith(SUFFIX) else topic
+    label = map_label(row.topic)
+    name = f'{label.removesuffix(SUFFIX)}<span class="long">{SUFFIX}</span>' if label.endswith(SUFFIX) else label
     records_url = cached_reverse("console:partition", row.topic, row.index)
     transactions_url = cached_reverse("console:transactions")
     lso_link = "" if row.held_at is None else f' <a class="lag" href="{transactions_url}">LSO&nbsp;{number(row.held_at)}</a>'
