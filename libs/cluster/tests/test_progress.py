@@ -8,7 +8,7 @@ from tinykraft_cluster.samples import sample_of
 from tinykraft_cluster.values import Cluster, Group, Member, Partition, Position
 
 
-def progress_after(seconds, logs_at, *, state_at=lambda second: "Stable", ages=(30.0, 30.0), every=1, **offsets):
+def progress_after(seconds, logs_at, *, state_at=lambda second: "Stable", ages=(None, None), every=1, **offsets):
     samples = []
     for second in range(0, seconds + 1, every):
         logs, state = list(enumerate(logs_at(second))), state_at(second)

@@ -8,6 +8,7 @@ from tinykraft_cluster.samples import sample_of, with_evidence
 from tinykraft_cluster.values import Cluster, Group, Member, Position
 
 BLOCKED = Status.STUCK, Cause.BLOCKED
+CRASH_LOOP = Status.STUCK, Cause.CRASH_LOOP
 
 
 def findings(seconds, logs_at, member_at=lambda second: "m", last_stable_at=lambda second: None):
@@ -91,13 +92,15 @@ def test_only_a_transaction_that_outlasts_the_default_timeout_makes_a_group_stuc
 @pytest.mark.parametrize("lifetime", [4, 20])
 def test_crash_loop_stays_stuck(lifetime):
     found = findings(150, blocked_after_a_minute, lambda second: f"m{max(second, 59) // lifetime}")
-    assert set(found[80:]) == {BLOCKED}
+    assert set(found[80:125]) == {BLOCKED}
+    assert set(found[130:]) == {CRASH_LOOP}
 
 
-def test_consumer_that_returns_long_after_a_crash_loop_gets_time_to_commit():
-    found = findings(230, blocked_after_a_minute, lambda second: None if 120 <= second < 210 else f"m{max(second, 59) // 10}")
-    assert set(found[210:220]) == {(Status.UNKNOWN, Cause.AWAITING_COMMIT)}
-    assert found[119] == BLOCKED
+def test_crash_loop_outlasts_a_pause_but_a_consumer_that_returns_much_later_gets_time_to_commit():
+    found = findings(830, blocked_after_a_minute, lambda second: None if 120 <= second < 810 else f"m{max(second, 59) // 10}")
+    assert set(found[130:720]) == {CRASH_LOOP}
+    assert set(found[725:810]) == {(Status.NO_MEMBERS, None)}
+    assert set(found[810:820]) == {(Status.UNKNOWN, Cause.AWAITING_COMMIT)}
 
 
 @pytest.mark.parametrize("downtime", [0, 5])

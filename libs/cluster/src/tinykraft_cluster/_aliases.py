@@ -7,6 +7,8 @@ ALIASES = {
     "tinykraft_cluster.conversation:Newest.answer": "result",
     "tinykraft_cluster.conversation:NoAnswer": "tinykraft_cluster.conversation:NoResponse",
     "tinykraft_cluster.conversation:Question": "tinykraft_cluster.conversation:Query",
+    "tinykraft_cluster.evidence:RESTART_MAX_MS": "tinykraft_cluster.events:MEMORY_MS",
+    "tinykraft_cluster.evidence:UNOWNED_WAIT_MAX_MS": "tinykraft_cluster.events:MEMORY_MS",
     "tinykraft_cluster.look": "tinykraft_cluster.snapshots",
     "tinykraft_cluster.look:ANSWER_SECONDS": "tinykraft_cluster.snapshots:RESPONSE_TIMEOUT_SECONDS",
     "tinykraft_cluster.look:NoAnswer": "tinykraft_cluster.conversation:NoResponse",
@@ -18,6 +20,7 @@ ALIASES = {
     "tinykraft_cluster.picture": "tinykraft_cluster.merging",
     "tinykraft_cluster.picture:PARTITIONS_REMEMBERED": "tinykraft_cluster.merging:PARTITIONS_CACHED",
     "tinykraft_cluster.questions": "tinykraft_cluster.queries",
+    "tinykraft_cluster.rhythm:TIMEOUT_MIN_MS": "tinykraft_cluster.evidence:WINDOW_MS",
     "tinykraft_cluster.snapshots:Watch.look": "snapshot",
     "tinykraft_cluster.transactions:NOT_TOLD": "tinykraft_cluster.transactions:UNAVAILABLE",
 }

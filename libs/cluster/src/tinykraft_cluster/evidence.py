@@ -7,14 +7,17 @@ They are named tuples, because thousands are built and stored as JSON every seco
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from tinykraft_cluster.delays import Delay, with_delay
+from tinykraft_cluster.events import MEMORY_MS, REPEATS, Churn, Jumps, Membership, is_remembered, with_change, with_jump
+
 # Rates are averages over at least this time. It holds two commits of a consumer with Kafka's default `auto.commit.interval.ms`.
 WINDOW_MS = 10_000
 # A consumer with Kafka's default settings commits a record within this time after it has read it.
 COMMIT_SECONDS = 6.0
 GAP_MS = 15_000  # If two samples are further apart, the time of a commit between them is unknown.
 WAITS_KEPT = 8
-RESTART_MAX_MS = 30_000  # A consumer that was away for longer may have been repaired, so its earlier waits do not count.
-UNOWNED_WAIT_MAX_MS = 600_000  # After records have waited this long, earlier commits without an owner are forgotten.
+# A healthy consumer's commits may trail its reading by this much, for example if it commits the batch before the present one.
+TRAILING_MS = 15_000
 NO_OWNER = 0
 
 
@@ -24,6 +27,8 @@ class Reading(NamedTuple):
     - `unread`: the lag without the deleted records. Before the first commit, it is the whole log.
     - `owner`: a number that changes when another member takes the partition.
     - `is_held`: the group has read up to an open transaction.
+    - `age_ms`: the age of the first unread record, or None if it is unknown.
+    - `is_subscribed`: whether a member subscribes to the topic, or None if that is unknown.
     """
 
     committed: int | None
@@ -32,6 +37,9 @@ class Reading(NamedTuple):
     owner: int = NO_OWNER
     start: int = 0
     is_held: bool = False
+    age_ms: int | None = None
+    is_subscribed: bool | None = None
+    is_rebalancing: bool = False
 
     @property
     def is_past_end(self) -> bool:
@@ -61,6 +69,10 @@ class Track(NamedTuple):
     - `committed_at_ms`, `shortest_gap_ms`: the time of the last commit, and the shortest time between two.
     - `inherited_wait_ms`: how long earlier owners were waited for at this offset, or None if the owner has not changed.
     - `unowned_commits`: the number of commits since the partition last had an owner.
+    - `unowned_wait_ms`, `rebalance_wait_ms`: how long this offset has waited between owners, and for rebalances.
+    - `churn`: how members have come and gone while this offset has waited.
+    - `rewinds`, `losses`: the recent jumps of the offset, back and over deleted records.
+    - `delays`: a few ages of records at their commits, unless they were young.
     """
 
     at_ms: int
@@ -74,17 +86,34 @@ class Track(NamedTuple):
     shortest_gap_ms: int | None = None
     inherited_wait_ms: int | None = None
     unowned_commits: int = 0
+    unowned_wait_ms: int = 0
+    rebalance_wait_ms: int = 0
+    churn: Churn | None = None
+    rewinds: Jumps | None = None
+    losses: Jumps | None = None
+    delays: tuple[Delay, ...] = ()
 
     @property
     def waited_ms(self) -> int:
         return 0 if self.waiting_since_ms is None else self.at_ms - self.waiting_since_ms
 
+    @property
+    def stalled_ms(self) -> int:
+        """The whole wait at this offset, across all restarts and rebalances."""
+        return self.waited_ms + (self.inherited_wait_ms or 0) + self.unowned_wait_ms + self.rebalance_wait_ms
+
+    @property
+    def noise_ms(self) -> int:
+        """The age that a record may have at its commit, although the consumer keeps up."""
+        return TRAILING_MS + (self.shortest_gap_ms or 0)
+
 
 class Evidence(NamedTuple):
-    """A group's tracks by partition name, and its commit interval if that is known from its configuration."""
+    """A group's tracks by partition name, its commit interval if that is known from its configuration, and its members."""
 
     tracks: Mapping[str, Track]
     interval_ms: int | None = None
+    membership: Membership = Membership()
 
 
 def advance(track: Track | None, at_ms: int, reading: Reading) -> Track:
@@ -92,22 +121,57 @@ def advance(track: Track | None, at_ms: int, reading: Reading) -> Track:
     if track is None or at_ms < track.at_ms:
         return _with_reading(Track(at_ms, reading), at_ms, reading)
     before = track.reading
+    reading = _completed(reading, before)
+    track = _without_old_events(track, at_ms)
     if reading.committed == before.committed:
         track = _without_commit(track, at_ms, reading)
     elif reading.committed is None or reading.committed < (before.committed or 0):
-        # The offset was reset or deleted. Only the rhythm is still valid.
-        track = Track(at_ms, reading, waits_ms=track.waits_ms, shortest_gap_ms=track.shortest_gap_ms)
+        track = _with_reset(track, at_ms, reading)
     elif at_ms - track.at_ms > GAP_MS:
-        track = track._replace(checkpoints=(), waiting_since_ms=None, committed_at_ms=None, inherited_wait_ms=None)
+        track = without_wait(track)._replace(checkpoints=(), committed_at_ms=None)
     else:
-        track = _with_commit(track, Checkpoint(at_ms, reading.committed, reading.end), reading)
+        commit = Checkpoint(at_ms, reading.committed, reading.end)
+        track = _with_commit(_with_loss(track, commit, reading.start), commit, reading)
     return _with_reading(track, at_ms, reading)
 
 
+def with_member_change(track: Track, growth: int) -> Track:
+    """Note that the group's members have changed at the time of the latest reading. It matters only while a record waits."""
+    if track.waiting_since_ms is None:
+        return track
+    return track._replace(churn=with_change(track.churn, track.at_ms, growth))
+
+
 def pause(track: Track, at_ms: int) -> Track:
-    """Let time pass in which no commit can be expected, because the group rebalances or a broker does not respond."""
+    """Let time pass in which no commit can be expected, because a broker does not respond."""
     waiting_since_ms = None if track.waiting_since_ms is None else at_ms - track.waited_ms
     return track._replace(at_ms=at_ms, waiting_since_ms=waiting_since_ms)
+
+
+def _completed(reading: Reading, before: Reading) -> Reading:
+    """Keep the last known owner and subscription. A classic group shows neither while it rebalances."""
+    if reading.is_rebalancing and reading.owner == NO_OWNER:
+        reading = reading._replace(owner=before.owner)
+    if reading.is_subscribed is None and reading.committed == before.committed:
+        reading = reading._replace(is_subscribed=before.is_subscribed)
+    return reading
+
+
+def _without_old_events(track: Track, at_ms: int) -> Track:
+    if track.churn and not is_remembered(track.churn.at_ms, at_ms):
+        track = track._replace(churn=None)
+    if track.rewinds and not is_remembered(track.rewinds.at_ms, at_ms):
+        track = track._replace(rewinds=None)
+    if track.losses and not is_remembered(track.losses.at_ms, at_ms):
+        track = track._replace(losses=None)
+    if track.unowned_commits and track.waited_ms > MEMORY_MS:
+        track = track._replace(unowned_commits=0)
+    return track
+
+
+def without_wait(track: Track) -> Track:
+    """End the wait at an offset, and forget all that has happened during it."""
+    return track._replace(waiting_since_ms=None, inherited_wait_ms=None, unowned_wait_ms=0, rebalance_wait_ms=0, churn=None)
 
 
 def _with_reading(track: Track, at_ms: int, reading: Reading) -> Track:
@@ -115,49 +179,108 @@ def _with_reading(track: Track, at_ms: int, reading: Reading) -> Track:
     since_ms = track.waiting_since_ms
     if reading.committed is None:
         # A consumer may have started at the end of the log. Then only a new record makes it commit.
-        expects_commit = reading.unread > 0 and (since_ms is not None or reading.end > track.reading.end)
+        is_due = since_ms is not None or reading.end > track.reading.end or _awaits_first_owner(track, reading)
+        expects_commit = reading.unread > 0 and is_due
     else:
         expects_commit = reading.unread > 0 or reading.is_past_end
     if expects_commit:
         return track._replace(at_ms=at_ms, reading=reading, waiting_since_ms=at_ms if since_ms is None else since_ms)
-    if track.inherited_wait_ms is not None and not reading.unread:
-        track = track._replace(inherited_wait_ms=None)
+    if not reading.unread and (since_ms is not None or track.inherited_wait_ms is not None):
+        track = without_wait(track)
     checkpoints = () if reading.unread else _appended(track.checkpoints, Checkpoint(at_ms, reading.end, reading.end))
     return track._replace(at_ms=at_ms, reading=reading, checkpoints=checkpoints, waiting_since_ms=None, backlog_since_ms=None)
 
 
+def _awaits_first_owner(track: Track, reading: Reading) -> bool:
+    return reading.committed is None and reading.owner == NO_OWNER and track.inherited_wait_ms is None
+
+
 def _without_commit(track: Track, at_ms: int, reading: Reading) -> Track:
-    """Begin the wait again if the consumer has only now got the chance to read."""
+    """Book the time since the last reading. The owner's own wait counts only while it has the chance to read."""
     before = track.reading
     if reading.owner != before.owner:
         track = _with_new_owner(track, at_ms)
+    elif reading.is_rebalancing and track.waiting_since_ms is not None:
+        elapsed_ms = min(at_ms - track.at_ms, GAP_MS)
+        track = track._replace(
+            waiting_since_ms=track.waiting_since_ms + elapsed_ms, rebalance_wait_ms=track.rebalance_wait_ms + elapsed_ms
+        )
     is_released = (before.is_held and not reading.is_held) or (before.is_past_end and not reading.is_past_end)
-    if is_released:
-        return track._replace(waiting_since_ms=None, inherited_wait_ms=None)
-    if track.unowned_commits and track.waited_ms > UNOWNED_WAIT_MAX_MS:
-        return track._replace(unowned_commits=0)
-    return track
+    return without_wait(track) if is_released else track
 
 
 def _with_new_owner(track: Track, at_ms: int) -> Track:
-    """Give the next owner a wait of its own. The earlier owners' waits add up, so that a crash loop is found."""
-    inherited_wait_ms = track.inherited_wait_ms or 0
-    if track.reading.owner != NO_OWNER:
-        inherited_wait_ms += track.waited_ms
-    elif track.waited_ms > RESTART_MAX_MS:
-        inherited_wait_ms = 0
+    """Give the next owner a wait of its own. The earlier waits add up, so that restarts hide no block."""
+    if _awaits_first_owner(track, track.reading):
+        track = without_wait(track)  # This owner may start at the end of the log.
+    elif track.reading.owner == NO_OWNER and track.waited_ms > MEMORY_MS:
+        track = without_wait(track)  # A consumer that was away so long may have been repaired.
+    owned_ms = 0 if track.reading.owner == NO_OWNER else track.waited_ms
+    waited_ms = 0 if track.waiting_since_ms is None else at_ms - track.waiting_since_ms
     return track._replace(
         checkpoints=(),
         waiting_since_ms=None if track.waiting_since_ms is None else at_ms,
         backlog_since_ms=None,
-        inherited_wait_ms=inherited_wait_ms,
+        inherited_wait_ms=(track.inherited_wait_ms or 0) + owned_ms,
+        unowned_wait_ms=track.unowned_wait_ms + waited_ms - owned_ms,
         unowned_commits=0,
     )
 
 
+def _with_reset(track: Track, at_ms: int, reading: Reading) -> Track:
+    """Begin anew after the offset has moved back or was deleted. Only the rhythm and the earlier jumps are still valid."""
+    origin, rewinds = track.reading.committed or 0, track.rewinds
+    # An offset beyond the end is that of a log that was truncated or created again, so no record is read twice.
+    if reading.committed is not None and origin <= reading.end:
+        is_same_records = rewinds is not None and reading.committed < rewinds.furthest
+        # Kafka lets an operator reset offsets only while the group has no members. That is no loop, however often it is done.
+        is_by_consumer = NO_OWNER not in (track.reading.owner, reading.owner) or track.unowned_commits >= REPEATS
+        rewinds = with_jump(rewinds if is_same_records and is_by_consumer else None, at_ms, origin, origin - reading.committed)
+    return Track(
+        at_ms,
+        reading,
+        waits_ms=track.waits_ms,
+        shortest_gap_ms=track.shortest_gap_ms,
+        unowned_commits=track.unowned_commits if reading.owner == NO_OWNER else 0,
+        rewinds=rewinds,
+        losses=track.losses,
+    )
+
+
+def _with_loss(track: Track, commit: Checkpoint, start: int) -> Track:
+    """Note if a commit has jumped over deleted records, and keep the jump out of the rates.
+
+    To pass the start of the log is not enough, because the consumer may have fetched the records before they were deleted.
+    """
+    origin = track.reading.committed
+    if origin is None or not origin < start <= commit.committed:
+        return track
+    per_ms = _consumed_per_ms(track.checkpoints) or 0
+    read = round(per_ms * (track.shortest_gap_ms or 0))
+    most_read = read + per_ms * COMMIT_SECONDS * 1000
+    if track.reading.start > origin:
+        is_loss = commit.committed - origin > most_read
+    else:
+        # Both have moved since the last reading. Kafka Streams does that too: it deletes what it has just committed.
+        is_loss = track.backlog_since_ms is not None and per_ms > 0 and origin + most_read < start < commit.committed
+    if not is_loss:
+        return track
+    jump = commit.committed - origin - read
+    checkpoints = tuple(checkpoint._replace(committed=checkpoint.committed + jump) for checkpoint in track.checkpoints)
+    losses = with_jump(track.losses, commit.at_ms, origin, start - origin)
+    return track._replace(checkpoints=checkpoints, losses=losses)
+
+
+def _consumed_per_ms(checkpoints: tuple[Checkpoint, ...]) -> float | None:
+    if len(checkpoints) < 2:
+        return None
+    return (checkpoints[-1].committed - checkpoints[0].committed) / (checkpoints[-1].at_ms - checkpoints[0].at_ms)
+
+
 def _with_commit(track: Track, commit: Checkpoint, reading: Reading) -> Track:
     before = track.reading
-    if not track.checkpoints and not track.waited_ms and before.committed is not None and commit.committed < before.end:
+    is_first = not track.checkpoints and not track.waited_ms and track.losses is None
+    if is_first and before.committed is not None and commit.committed < before.end:
         # The offset has moved at the first opportunity, so the first reading was probably up to date as well.
         track = track._replace(checkpoints=(Checkpoint(track.at_ms, before.committed, before.end),))
     shortest_gap_ms = track.shortest_gap_ms
@@ -167,16 +290,19 @@ def _with_commit(track: Track, commit: Checkpoint, reading: Reading) -> Track:
     # A wait for a transaction, or for a member to join, says nothing about the consumer's rhythm.
     is_typical = before.owner == reading.owner and not before.is_held
     backlog_since_ms = _backlog_since(track, commit)
-    return track._replace(
+    is_unowned = before.owner == reading.owner == NO_OWNER and not reading.is_rebalancing
+    delays = track.delays
+    if before.age_ms is not None:
+        delays = with_delay(delays, Delay(commit.at_ms, before.age_ms + commit.at_ms - track.at_ms), track.noise_ms)
+    return without_wait(track)._replace(
         checkpoints=_appended(track.checkpoints, commit),
         waits_ms=(*track.waits_ms, track.waited_ms)[-WAITS_KEPT:] if is_typical else track.waits_ms,
-        waiting_since_ms=None,
         backlog_since_ms=backlog_since_ms,
         troughs=() if backlog_since_ms is None else _troughs(track, commit),
         committed_at_ms=commit.at_ms,
         shortest_gap_ms=shortest_gap_ms,
-        inherited_wait_ms=None,
-        unowned_commits=track.unowned_commits + 1 if before.owner == reading.owner == NO_OWNER else 0,
+        unowned_commits=track.unowned_commits + 1 if is_unowned else 0,
+        delays=delays,
     )
 
 

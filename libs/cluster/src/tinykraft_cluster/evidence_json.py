@@ -5,13 +5,16 @@ Each named tuple is an array of its fields. New fields are appended and have def
 
 from typing import Any
 
+from tinykraft_cluster.delays import Delay
+from tinykraft_cluster.events import Churn, Jumps, Membership
 from tinykraft_cluster.evidence import Checkpoint, Evidence, Reading, Track
 
 
 def evidence_from_json(fields: Any) -> Evidence:
     """Return the evidence from which `json.dumps` made this array, in this release or an earlier one."""
     stored = Evidence(*fields)
-    return stored._replace(tracks={name: _track(track) for name, track in stored.tracks.items()})
+    tracks = {name: _track(track) for name, track in stored.tracks.items()}
+    return stored._replace(tracks=tracks, membership=Membership(*stored.membership))
 
 
 def _track(fields: Any) -> Track:
@@ -21,4 +24,8 @@ def _track(fields: Any) -> Track:
         checkpoints=tuple(map(Checkpoint._make, stored.checkpoints)),
         waits_ms=tuple(stored.waits_ms),
         troughs=tuple(map(Checkpoint._make, stored.troughs)),
+        churn=stored.churn and Churn(*stored.churn),
+        rewinds=stored.rewinds and Jumps(*stored.rewinds),
+        losses=stored.losses and Jumps(*stored.losses),
+        delays=tuple(map(Delay._make, stored.delays)),
     )

@@ -7,10 +7,9 @@ from the waits that were seen: the time from a record's arrival to the next chan
 from collections.abc import Collection
 from typing import NamedTuple
 
-from tinykraft_cluster.evidence import Track
+from tinykraft_cluster.evidence import WINDOW_MS, Track
 
 MARGIN_MS = 5000
-TIMEOUT_MIN_MS = 10_000
 # Until its commits have been seen, a consumer may be one that commits every two minutes.
 COLD_TIMEOUT_MS = 135_000
 # The accepted chance that all the waits seen so far were much shorter than the commit interval.
@@ -47,7 +46,7 @@ def rhythm_of(tracks: Collection[Track], interval_ms: int | None = None) -> Rhyt
 
 def timeout_after(wait_ms: int) -> int:
     """Return when a commit is overdue that usually comes within `wait_ms`. One commit may be missed."""
-    return max(TIMEOUT_MIN_MS, 2 * wait_ms + MARGIN_MS)
+    return max(WINDOW_MS, 2 * wait_ms + MARGIN_MS)
 
 
 def usual_waits_ms(track: Track) -> list[int]:

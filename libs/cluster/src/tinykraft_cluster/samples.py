@@ -4,7 +4,8 @@ import zlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from tinykraft_cluster.evidence import NO_OWNER, Evidence, Reading, advance, pause
+from tinykraft_cluster.events import Membership, membership_of
+from tinykraft_cluster.evidence import NO_OWNER, Evidence, Reading, Track, advance, pause, with_member_change
 from tinykraft_cluster.evidence import WINDOW_MS as WINDOW_MS  # noqa: PLC0414 - it is part of this module's interface
 from tinykraft_cluster.values import REBALANCING_STATES, Cluster, Group, Partition, Position
 
@@ -16,14 +17,15 @@ SPAN_MIN_MS = 900
 class GroupSample:
     """A consumer group's committed offsets and lags by partition name. A lag is None if the partition's end is unknown.
 
-    `readings` has the details for every position, or None for one at which no commit can be expected at present. The samples
-    that are stored for charts have no readings.
+    `readings` has the details for every position, or None for one whose partition does not respond. The samples that are stored
+    for charts have neither readings nor a membership.
     """
 
     is_stable: bool
     committed: Mapping[str, int]
     lags: Mapping[str, int | None]
     readings: Mapping[str, Reading | None] | None = field(default=None, compare=False)
+    membership: Membership | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)
@@ -58,20 +60,20 @@ def sample_of(cluster: Cluster, at_ms: int, groups: Collection[Group], topics: C
         for key, partition in cluster.partitions.items()
         if partition.log_end is not None and (key in consumed or partition.topic in topics)
     }
-    group_samples = {group.group_id: _group_sample(cluster, group) for group in groups}
+    group_samples = {group.group_id: _group_sample(cluster, group, at_ms) for group in groups}
     return Sample(at_ms, ends, group_samples, cluster.groups_complete)
 
 
-def _group_sample(cluster: Cluster, group: Group) -> GroupSample:
+def _group_sample(cluster: Cluster, group: Group, at_ms: int) -> GroupSample:
     committed, lags, readings = {}, {}, {}
     for position in group.positions:
         name = partition_name(position.topic, position.partition)
         partition = cluster.partitions.get((position.topic, position.partition))
-        readings[name] = None if group.state in REBALANCING_STATES else reading_of(group, position, partition)
+        readings[name] = reading_of(group, position, partition)
         if position.committed is not None:
             committed[name] = position.committed
             lags[name] = position.lag
-    return GroupSample(group.state == "Stable", committed, lags, readings)
+    return GroupSample(group.state == "Stable", committed, lags, readings, membership_of(group, at_ms))
 
 
 def reading_of(group: Group, position: Position, partition: Partition | None = None) -> Reading | None:
@@ -86,7 +88,15 @@ def reading_of(group: Group, position: Position, partition: Partition | None = N
     owner_id = group.group_id if group.member_count is None else position.member
     owner = NO_OWNER if group.member_count == 0 or owner_id is None else zlib.crc32(owner_id.encode())
     is_held = unread > 0 and next_offset == log.last_stable
-    return Reading(position.committed, position.log_end, unread, owner, start, is_held)
+    age_ms = round(position.seconds_behind * 1000) if unread and position.seconds_behind is not None else None
+    is_subscribed, is_rebalancing = _is_subscribed(group, position), group.state in REBALANCING_STATES
+    return Reading(position.committed, position.log_end, unread, owner, start, is_held, age_ms, is_subscribed, is_rebalancing)
+
+
+def _is_subscribed(group: Group, position: Position) -> bool | None:
+    if position.member is not None:
+        return True
+    return None if group.subscribed_topics is None else position.topic in group.subscribed_topics
 
 
 def with_evidence(sample: Sample, previous: Sample | None, commit_seconds: Mapping[str, float] | None = None) -> Sample:
@@ -119,21 +129,39 @@ def evidence_of(group_id: str, samples: Sequence[Sample]) -> Evidence:
 
 def _advanced(evidence: Evidence, sample: Sample, group_id: str) -> Evidence:
     group = sample.groups.get(group_id)
-    readings: Mapping[str, Reading | None] = {} if group is None else _readings(sample, group)
-    if not readings:
-        readings = dict.fromkeys(evidence.tracks)
-    elif group is not None and not group.is_stable:
-        # A partition without a commit is listed only while it is assigned, but its track has to outlast a restart.
-        uncommitted = [name for name, track in evidence.tracks.items() if track.reading.committed is None]
-        readings = {**dict.fromkeys(uncommitted), **readings}
+    readings = {} if group is None else _readings(sample, group)
+    readings = readings or dict.fromkeys(evidence.tracks)
+    membership, growth = evidence.membership, None
+    if group is not None and group.membership is not None:
+        membership = group.membership.following(evidence.membership, sample.at_ms)
+        growth = membership.growth_since(evidence.membership)
+        if not group.is_stable:
+            readings = {**readings, **_unlisted_readings(evidence, group, membership)}
     tracks = {}
     for name, reading in readings.items():
         track = evidence.tracks.get(name)
         if reading is not None:
-            tracks[name] = advance(track, sample.at_ms, reading)
+            tracks[name] = _advanced_track(track, sample.at_ms, reading, growth)
         elif track is not None:
             tracks[name] = pause(track, sample.at_ms)
-    return Evidence(tracks, evidence.interval_ms)
+    return Evidence(tracks, evidence.interval_ms, membership)
+
+
+def _unlisted_readings(evidence: Evidence, group: GroupSample, membership: Membership) -> dict[str, Reading]:
+    """A partition without a commit is listed only while a member subscribes to it, but its wait has to outlast a restart."""
+    is_rebalancing = membership.rebalancing_since_ms is not None
+    return {
+        name: track.reading._replace(owner=NO_OWNER, is_rebalancing=is_rebalancing)
+        for name, track in evidence.tracks.items()
+        if track.reading.committed is None and name not in (group.readings or {})
+    }
+
+
+def _advanced_track(before: Track | None, at_ms: int, reading: Reading, growth: int | None) -> Track:
+    track = advance(before, at_ms, reading)
+    # Members that come and go mean nothing to a topic that none of them wants.
+    is_left = before is not None and before.reading.is_subscribed is False and track.reading.is_subscribed is False
+    return track if growth is None or is_left else with_member_change(track, growth)
 
 
 def _readings(sample: Sample, group: GroupSample) -> Mapping[str, Reading | None]:

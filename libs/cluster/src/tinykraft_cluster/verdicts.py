@@ -42,6 +42,8 @@ class Cause(StrEnum):
     UNSUBSCRIBED = "unsubscribed"  # The group has left the topic, and only its offsets remain.
 
 
+Finding = tuple[Status, Cause | None]
+
 # These causes need somebody's attention, even if the status alone does not.
 _FAULTS = (Cause.RECORDS_DELETED, Cause.TOPIC_MISSING, Cause.OFFSET_PAST_END)
 # Healthy groups show these too. They are trouble only once they have lasted so long that the group is stuck.
