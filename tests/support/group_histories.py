@@ -1,18 +1,18 @@
 """Generates histories of a producer and a consumer whose true state is known, and compares `assess` with that truth.
 
-`python tests/support/group_histories.py FIRST COUNT` prints the figures for COUNT seeds.
+`python tests/support/group_histories.py FIRST COUNT` prints the figures for COUNT seeds, also for `incident_histories`.
 """
 
 import random
 import sys
 from bisect import bisect_right
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from tinykraft_cluster.progress import Status, assess
-from tinykraft_cluster.samples import Sample, sample_of, with_evidence
-from tinykraft_cluster.values import Cluster, Group, Member, Position
+from incident_histories import incident_score, progresses
+from tinykraft_cluster.progress import Status
+from tinykraft_cluster.values import Group, Member, Position
 
 TICKS = 10  # The steps of the simulation in a second.
 BEHAVIOURS = ("healthy", "blocked", "slow", "crashed", "restarted")
@@ -102,11 +102,7 @@ class History:
 
 
 def statuses(history: History) -> Iterator[tuple[float, Status]]:
-    samples: deque[Sample] = deque(maxlen=12)
-    for now, group in history.snapshots():
-        sample = sample_of(Cluster(), round(now * 1000), [group])
-        samples.append(with_evidence(sample, samples[-1] if samples else None))
-        yield now, assess(group, samples).status
+    return ((now, progress.status) for now, progress in progresses(history.snapshots()))
 
 
 def score(seed: int) -> Counter[str]:
@@ -137,5 +133,8 @@ def total_score(seeds: range) -> Counter[str]:
 
 if __name__ == "__main__":
     first, count = map(int, sys.argv[1:])
-    for name, number in sorted(total_score(range(first, first + count)).items()):
-        print(f"{number:8} {name}")
+    seeds = range(first, first + count)
+    for title, counts in ("Consumers", total_score(seeds)), ("Incidents", sum(map(incident_score, seeds), Counter())):
+        print(title)
+        for name, number in sorted(counts.items()):
+            print(f"{number:8} {name}")

@@ -109,7 +109,7 @@ class Incident:
                 sample_at += self.poll_seconds * self.random.uniform(1, 1.2)
                 yield now, self._group(now)
 
-    def _act(self, now: float) -> None:  # noqa: PLR0912 - each case is one scenario
+    def _act(self, now: float) -> None:
         """Take the scenario's next step. Only those that set `step_at` have another."""
         first = self.logs[0]
         self.step, self.step_at = self.step + 1, NEVER
@@ -198,9 +198,9 @@ class Incident:
             if is_revoked or log.owner not in self.members:
                 log.owner = None
         # A rebalance waits for every member, also for one that is dead or blocked.
-        if self.rebalancing_since is not None and running == self.members:
-            if now >= self.rebalancing_since + self.rebalance_seconds or not self.members:
-                self._assign()
+        is_ready = self.rebalancing_since is not None and running == self.members
+        if is_ready and (now >= self.rebalancing_since + self.rebalance_seconds or not self.members):
+            self._assign()
 
     def _assign(self) -> None:
         self.rebalancing_since = None

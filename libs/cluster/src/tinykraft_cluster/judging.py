@@ -270,7 +270,7 @@ def _deleted_unread(position: Position, track: Track) -> int:
 
 def _with_jumps(position: Position, track: Track, finding: Finding) -> Finding:
     """Name an offset that is outside the log or has jumped, because that says more than the other causes do."""
-    status, cause = finding
+    status = finding[0]
     if _is_past_end(track) or (track.reading.is_past_end and status == Status.NO_MEMBERS):
         return status, Cause.OFFSET_PAST_END
     if status == Status.STUCK:
