@@ -116,7 +116,7 @@ def test_loss_is_remembered_for_ten_minutes_and_is_no_reading():
 
 @pytest.mark.parametrize("trail", [0, 10], ids=["deleted after the commit", "deleted after the fetch"])
 def test_deletion_of_records_that_were_read_is_no_loss(trail):
-    found = history(100, lambda second: group_of(at(40 * last_commit(second), 9000, log_start=second // 30 * 1200 + trail)))
+    found = history(100, lambda second: group_of(at(40 * last_commit(second), 9000, log_start=second // 30 * (1200 + trail))))
     assert {progress.lost for progress in found} == {0}
 
 

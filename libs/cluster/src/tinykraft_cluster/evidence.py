@@ -283,14 +283,15 @@ def _with_commit(track: Track, commit: Checkpoint, reading: Reading) -> Track:
     if is_first and before.committed is not None and commit.committed < before.end:
         # The offset has moved at the first opportunity, so the first reading was probably up to date as well.
         track = track._replace(checkpoints=(Checkpoint(track.at_ms, before.committed, before.end),))
+    # A consumer commits out of turn when it gives up a partition, and the next one begins a schedule of its own.
+    is_handover = before.owner != reading.owner or reading.is_rebalancing
     shortest_gap_ms = track.shortest_gap_ms
-    if track.committed_at_ms is not None:
+    if track.committed_at_ms is not None and not is_handover:
         gap_ms = commit.at_ms - track.committed_at_ms
         shortest_gap_ms = min(gap_ms, shortest_gap_ms or gap_ms)
-    # A wait for a transaction, or for a member to join, says nothing about the consumer's rhythm.
-    is_typical = before.owner == reading.owner and not before.is_held
+    # A wait for a transaction says nothing about the consumer's rhythm either.
+    is_typical = not is_handover and not before.is_held
     backlog_since_ms = _backlog_since(track, commit)
-    is_unowned = before.owner == reading.owner == NO_OWNER and not reading.is_rebalancing
     delays = track.delays
     if before.age_ms is not None:
         delays = with_delay(delays, Delay(commit.at_ms, before.age_ms + commit.at_ms - track.at_ms), track.noise_ms)
@@ -299,9 +300,9 @@ def _with_commit(track: Track, commit: Checkpoint, reading: Reading) -> Track:
         waits_ms=(*track.waits_ms, track.waited_ms)[-WAITS_KEPT:] if is_typical else track.waits_ms,
         backlog_since_ms=backlog_since_ms,
         troughs=() if backlog_since_ms is None else _troughs(track, commit),
-        committed_at_ms=commit.at_ms,
+        committed_at_ms=None if is_handover else commit.at_ms,
         shortest_gap_ms=shortest_gap_ms,
-        unowned_commits=track.unowned_commits + 1 if is_unowned else 0,
+        unowned_commits=track.unowned_commits + 1 if reading.owner == NO_OWNER and not is_handover else 0,
         delays=delays,
     )
 

@@ -88,7 +88,8 @@ class Judge:
         if _is_recurring(track.rewinds, track.at_ms):
             return Status.STUCK, Cause.REPLAY
         # The present owner may take its usual time to commit, while other members restart.
-        is_late = track.stalled_ms - track.waited_ms >= _GRACE_MS or track.stalled_ms >= self._timeout_ms(position, track)
+        own_wait_ms = 0 if track.reading.owner == NO_OWNER else track.waited_ms
+        is_late = track.stalled_ms - own_wait_ms >= _GRACE_MS or track.stalled_ms >= self._timeout_ms(position, track)
         if _is_restarting(track) and is_late:
             return Status.STUCK, Cause.CRASH_LOOP
         return None
