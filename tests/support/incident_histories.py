@@ -72,7 +72,7 @@ class Incident:
         self.interval = choice(INTERVALS)
         self.rate = choice((2, 10, 500))
         self.burst_period = choice((0, 0, uniform(10, 40)))
-        self.poll_seconds = choice((1, 1, 3, 5))
+        self.poll_seconds = choice((1, 1, 4, 5))
         self.rebalance_seconds = choice((0, 0.5, 3))
         self.fault_at = uniform(150, 250)
         is_late = self.scenario == "abandoned group" or self.random.random() < 0.2

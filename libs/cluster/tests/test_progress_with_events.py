@@ -83,6 +83,13 @@ def test_epoch_shows_members_that_no_poll_has_seen():
     assert findings(found[65:]) == {(Status.STUCK, Cause.CRASH_LOOP)}
 
 
+def test_commits_in_another_partition_show_members_that_no_poll_has_seen():
+    def group_at(second):
+        return group_of(blocked(second), at(second // 20 * 20, second, 1), members=("m",) if second < 62 else ())
+
+    assert findings(history(300, group_at)[130:]) == {(Status.STUCK, Cause.CRASH_LOOP)}
+
+
 def test_crash_loop_before_the_first_commit_is_found():
     def group_at(second):
         member = f"m{second}"
@@ -179,6 +186,14 @@ def test_steady_delay_is_no_trouble_but_hides_no_block():
 )
 def test_delay_that_drifts_is_not_steady(speed, seconds, status):
     assert findings(history(400, lambda second: trailing(second, speed))[seconds:]) == {(status, None)}
+
+
+def test_delay_that_grows_slowly_from_nothing_is_never_steady():
+    def group_at(second):
+        committed = 9 * last_commit(second)
+        return group_of(at(committed, 10 * second, seconds_behind=second - committed / 10))
+
+    assert findings(history(900, group_at)[160:]) == {(Status.FALLING_BEHIND, None)}
 
 
 @pytest.mark.parametrize(("other_rate", "cause"), [(10, Cause.OVERLOADED_PARTITION), (50, None)])

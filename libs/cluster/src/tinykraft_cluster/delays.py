@@ -21,18 +21,19 @@ class Delay(NamedTuple):
 def with_delay(delays: tuple[Delay, ...], newest: Delay, noise_ms: int) -> tuple[Delay, ...]:
     """Add a measurement, and return three: the baseline, the next baseline, and the newest.
 
-    `noise_ms` is how much the ages vary in a group that keeps up. An age below it is no delay, and ends the series.
+    `noise_ms` is how much the ages vary in a group that keeps up. An age below it is no delay.
     """
-    if newest.age_ms <= noise_ms:
-        return ()
-    if not delays:
+    if not delays or newest.age_ms <= noise_ms:
         return newest, newest, newest
-    baseline, successor, _ = delays
+    baseline, successor, previous = delays
     drop_ms = baseline.age_ms - newest.age_ms
-    if drop_ms > max(noise_ms, RATE_TOLERANCE * (newest.at_ms - baseline.at_ms)):
-        return newest, newest, newest  # The baseline was taken in a backlog.
+    was_backlog = drop_ms > max(noise_ms, RATE_TOLERANCE * (newest.at_ms - baseline.at_ms))
+    # A consumer that is too slow gets its delay little by little. One that is told to wait has it at once.
+    is_step = newest.age_ms - previous.age_ms > noise_ms
+    if was_backlog or is_step:
+        return newest, newest, newest
     # The baseline stays while the delay is near it, so that even a slow drift adds up and is found.
-    if abs(drop_ms) <= noise_ms:
+    if abs(drop_ms) <= noise_ms < baseline.age_ms:
         return baseline, newest, newest
     if newest.at_ms - successor.at_ms > MEMORY_MS / 2:
         return successor, newest, newest
@@ -45,5 +46,6 @@ def steady_delay_ms(delays: tuple[Delay, ...], noise_ms: int) -> int | None:
         return None
     baseline, _, newest = delays
     span_ms = newest.at_ms - baseline.at_ms
-    is_steady = span_ms >= noise_ms and abs(newest.age_ms - baseline.age_ms) <= min(noise_ms, RATE_TOLERANCE * span_ms)
-    return newest.age_ms if is_steady else None
+    if min(span_ms, baseline.age_ms) <= noise_ms:
+        return None
+    return newest.age_ms if abs(newest.age_ms - baseline.age_ms) <= min(noise_ms, RATE_TOLERANCE * span_ms) else None

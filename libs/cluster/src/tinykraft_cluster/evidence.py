@@ -72,7 +72,7 @@ class Track(NamedTuple):
     - `unowned_wait_ms`, `rebalance_wait_ms`: how long this offset has waited between owners, and for rebalances.
     - `churn`: how members have come and gone while this offset has waited.
     - `rewinds`, `losses`: the recent jumps of the offset, back and over deleted records.
-    - `delays`: a few ages of records at their commits, unless they were young.
+    - `delays`: a few ages of records at their commits.
     """
 
     at_ms: int

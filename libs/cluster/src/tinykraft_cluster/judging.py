@@ -50,7 +50,7 @@ class Judge:
                 self._backlogs[track.reading.owner].append(track)
 
     def verdicts(self) -> list[Verdict]:
-        return _with_overloads([self._verdict(position) for position in self._positions])
+        return _with_overloads([self._verdict(position) for position in self._positions], self.tracks)
 
     def _verdict(self, position: Position) -> Verdict:
         track = self.tracks.get(_name(position))
@@ -285,12 +285,13 @@ def _with_jumps(position: Position, track: Track, finding: Finding) -> Finding:
     return finding
 
 
-def _with_overloads(verdicts: list[Verdict]) -> list[Verdict]:
+def _with_overloads(verdicts: list[Verdict], tracks: dict[str, Track]) -> list[Verdict]:
     """Name a partition that falls behind, if its lag is more than twice the backlog of the rest of its topic."""
     sizes = Counter(verdict.position.topic for verdict in verdicts)
     backlogs: Counter[str] = Counter()
     for verdict in verdicts:
-        if verdict.status != Status.CAUGHT_UP:
+        track = tracks.get(_name(verdict.position))
+        if verdict.status != Status.CAUGHT_UP or (track is not None and track.backlog_since_ms is not None):
             backlogs[verdict.position.topic] += verdict.position.lag or 0
 
     def is_overloaded(verdict: Verdict) -> bool:

@@ -4,7 +4,7 @@ import zlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from tinykraft_cluster.events import Membership, membership_of
+from tinykraft_cluster.events import REPEATS, Membership, membership_of
 from tinykraft_cluster.evidence import NO_OWNER, Evidence, Reading, Track, advance, pause, with_member_change
 from tinykraft_cluster.evidence import WINDOW_MS as WINDOW_MS  # noqa: PLC0414 - it is part of this module's interface
 from tinykraft_cluster.values import REBALANCING_STATES, Cluster, Group, Partition, Position
@@ -135,6 +135,8 @@ def _advanced(evidence: Evidence, sample: Sample, group_id: str) -> Evidence:
     if group is not None and group.membership is not None:
         membership = group.membership.following(evidence.membership, sample.at_ms)
         growth = membership.growth_since(evidence.membership)
+        if growth is None and membership.seen_at_ms is not None and _has_unseen_member(evidence, group):
+            membership, growth = membership._replace(seen_at_ms=sample.at_ms), 0
         if not group.is_stable:
             readings = {**readings, **_unlisted_readings(evidence, group, membership)}
     tracks = {}
@@ -145,6 +147,14 @@ def _advanced(evidence: Evidence, sample: Sample, group_id: str) -> Evidence:
         elif track is not None:
             tracks[name] = pause(track, sample.at_ms)
     return Evidence(tracks, evidence.interval_ms, membership)
+
+
+def _has_unseen_member(evidence: Evidence, group: GroupSample) -> bool:
+    """A classic group has no epoch. A member that comes and goes between two polls shows only by the offsets that it commits."""
+    return evidence.membership.size == 0 and any(
+        track.unowned_commits + 1 >= REPEATS and group.committed.get(name) != track.reading.committed
+        for name, track in evidence.tracks.items()
+    )
 
 
 def _unlisted_readings(evidence: Evidence, group: GroupSample, membership: Membership) -> dict[str, Reading]:
