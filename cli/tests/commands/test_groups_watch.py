@@ -5,7 +5,7 @@ import json
 from types import SimpleNamespace
 
 import pytest
-from board_cli.__main__ import build_parser
+from board_cli.__main__ import build_parser, main
 from board_cli.clients import group_watch
 from board_cli.commands import groups
 from board_cli.errors import CliError
@@ -93,5 +93,7 @@ def test_ignored_group_of_the_board_is_in_no_output(run, options):
 
 
 def test_check_tells_a_stopped_board_from_trouble(tmp_path, capsys):
-    assert groups.run(build_parser().parse_args(["groups", "--check", "--data", str(tmp_path)])) == 3
-    assert "cannot ask: no board is running" in capsys.readouterr().out
+    assert main(["groups", "--check", "--data", str(tmp_path)]) == 3
+    output = capsys.readouterr().out
+    assert output.startswith("cannot ask: no board is running")
+    assert output.endswith(f" up --data {tmp_path}\n")

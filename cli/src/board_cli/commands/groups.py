@@ -16,6 +16,7 @@ from board_cli.clients.group_watch import poll_groups
 from board_cli.clients.groups import BrokerSilent, group_positions
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
+from board_cli.hints import with_data
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -40,7 +41,7 @@ def _board_servers(arguments: argparse.Namespace) -> str:
     try:
         layout, _ = require_running(arguments.data)
     except CliError as error:
-        raise CannotAsk(str(error)) from error
+        raise CannotAsk(with_data(str(error))) from error
     return layout.bootstrap_servers
 
 
