@@ -31,3 +31,12 @@ def test_partition_of_a_subscribed_topic_has_a_position_before_it_is_assigned() 
     group = with_groups(partitions, {}, Report(1, {}, {}, NO_NAMES, (readers,)))["readers"]
     assert group.subscribed_topics == ("orders",)
     assert [(position.member, position.log_end) for position in group.positions] == [("reader-1", 7), (None, 7)]
+
+
+def test_streams_task_has_no_position_in_an_input_topic_that_lacks_its_partition() -> None:
+    keys = ("narrow", 0), ("wide", 0), ("wide", 1)
+    partitions = {key: Partition(*key, 1, 0, (1,), (1,), log_start=0, log_end=0) for key in keys}
+    member = Member("thread-1", "app", "/127.0.0.1", (*keys, ("narrow", 1)))
+    report = Report(1, {}, {}, NO_NAMES, (Coordinated("app", "Stable", (member,), {}, "streams"),))
+    positions = with_groups(partitions, {}, report)["app"].positions
+    assert tuple((position.topic, position.partition) for position in positions) == keys
