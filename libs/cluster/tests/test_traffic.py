@@ -8,6 +8,7 @@ from contextlib import closing
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from tinykraft.testing import BrokerProcess
 from tinykraft_cluster import budget, skips
 from tinykraft_cluster.connection import Connection
@@ -94,6 +95,28 @@ def test_old_backlog_of_large_batches_is_fetched_within_the_budget_and_then_esti
     positions = scene.positions(*(lambda offset=offset: scene.commit(offset) for offset in range(1, 6)))
     assert [position.seconds_behind / 3600 for position in positions] == pytest.approx([6, 5, 4, 3, 2, 1], abs=0.6)
     assert scene.received_bytes < 1.25 * BATCH_BYTES
+
+
+def test_rewind_gets_its_age_although_other_fetches_have_run_into_debt(scene: Scene) -> None:
+    for hours in range(4, 0, -1):
+        scene.write(timestamp=int(time.time() * 1000) - hours * HOUR_MS)
+    scene.commit(1)
+    *_, rewound = scene.positions(lambda: scene.commit(2), lambda: scene.commit(0))
+    assert rewound.seconds_behind / 3600 == pytest.approx(4, abs=0.1)
+
+
+def test_log_start_under_a_backlog_is_new_in_every_snapshot(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tinykraft_cluster.snapshots.SELDOM_SECONDS", 10 * TIMEOUT_SECONDS)
+    for _ in range(20):
+        scene.write(10)
+    scene.commit(0)
+    admin = AdminClient({"bootstrap.servers": scene.servers})
+
+    def delete() -> None:
+        for deleted in admin.delete_records([TopicPartition("orders", 0, 5)]).values():
+            deleted.result(TIMEOUT_SECONDS)
+
+    assert [position.log_start for position in scene.positions(delete)] == [0, 5]
 
 
 def test_marker_at_which_a_group_stands_is_no_lag_although_the_budget_is_spent(

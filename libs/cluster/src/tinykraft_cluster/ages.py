@@ -34,7 +34,8 @@ class Ages:
     def __init__(self) -> None:
         self.unreadable_topics: set[str] = set()
         self.queries: dict[int, Newest[None]] = defaultdict(Newest)
-        self._budget = Budget()
+        # Records without any estimate have a budget of their own, so that they do not wait for the debts of the others.
+        self._unknown_budget, self._rough_budget = Budget(), Budget()
         self._timelines: dict[TopicPartition, Timeline] = {}
         self._topic_ids: dict[TopicPartition, str] = {}
         self._records: dict[Place, Place] = {}  # The next readable record of each place, which follows any skipped offsets.
@@ -70,18 +71,22 @@ class Ages:
 
         With a `limit`, at most that many are fetched from each leader, and only within the budget.
         """
-        budget = None if limit is None else self._budget
-        if budget is not None and not budget.available():
-            return []
         tasks = []
         for leader, places in behind.items():
             records = list({self._records[place] for place in places if place in self._records} - self._times.keys())
-            # The budget may suffice only for the first ones. Those without any estimate lead, and otherwise all take turns.
-            random.shuffle(records)
-            records.sort(key=lambda record: self._estimate(record) is not None)
-            if records:
+            random.shuffle(records)  # The budget may suffice only for the first ones, so all take turns.
+            budget = None
+            if limit is not None:
+                unknown = [record for record in records if self._is_unknown(record)]
+                records, budget = (unknown, self._unknown_budget) if unknown else (records, self._rough_budget)
+            if records and (budget is None or budget.available()):
                 tasks += self.queries[leader].ask(partial(to(leader).ask, partial(self._read, records[:limit], budget)))
         return tasks
+
+    def _is_unknown(self, record: Place) -> bool:
+        """Return whether a record has no estimate, although this client may fetch it."""
+        (topic, _), _ = record
+        return topic not in self.unreadable_topics and self._estimate(record) is None
 
     def known(self) -> dict[Place, float]:
         """Return the age in seconds of the next record at each place. A rough estimate stands in until it has been fetched."""

@@ -60,7 +60,7 @@ PAUSE_SECONDS_MIN, PAUSE_SECONDS_MAX = 1.0, 4.0
 # A repeated snapshot fetches at most this many records from a broker, which bounds its cost. The others follow in later ones.
 _FETCHES_MAX = 50
 _SETTINGS_SECONDS = 30.0  # How often it is asked again whether a topic is compacted.
-_SMALL_LAG = 10  # Up to this lag, it hardly matters whether compaction has removed some of the records.
+_SMALL_LAG = 10  # Up to this lag, it hardly matters whether compaction or retention has removed some of the records.
 NO_AGES: dict[Place, float] = {}
 
 
@@ -129,6 +129,7 @@ class Watch:
         self._share_offsets: dict[int, Newest[group_details.ShareOffsets]] = defaultdict(Newest)
         self._compaction: Newest[dict[str, bool | None]] = Newest()
         self._asked_compaction_at = -math.inf
+        self._leaders_of_backlogs: set[int] = set()
         self._is_quorum_denied = False
         self._fetch_limit: int | None = None  # The first snapshot is complete, since it may be the only one.
         self._cache = IdentityCache()  # `of(f, *args)` is `f(*args)`, cached by the identity of the arguments.
@@ -177,6 +178,7 @@ class Watch:
             metadata = self._cache.of(merging.with_reassignments, metadata, self._reassignments.result)
         partitions = self._cache.of(merging.with_offsets, metadata, *reports)
         behind = self._cache.of(merging.next_records, partitions, *reports)  # by leader: where lagging groups read next
+        self._leaders_of_backlogs = self._cache.of(_leaders_of_backlogs, behind, partitions)
         skips, ages = await self._read_records(metadata, partitions, behind, reports)
         groups = self._cache.of(merging.with_groups, partitions, ages, *reports)
         await self._wait(self._ask_share_offsets(metadata, reports) + self._ask_compaction(groups))
@@ -353,7 +355,9 @@ class Watch:
         for node_id, broker in metadata.brokers.items():
             report_query = self._reports[node_id]
             led = self._cache.of(merging.led_by, node_id, metadata)
-            query = _report(node_id, led, report_query.result, asks_all=asks_all, with_transactions=with_transactions)
+            # Retention may overtake a backlog. The loss can be told from reading only if the log's start is as new as the commit.
+            needs_all = asks_all or node_id in self._leaders_of_backlogs
+            query = _report(node_id, led, report_query.result, asks_all=needs_all, with_transactions=with_transactions)
             new_tasks = report_query.ask(partial(self._to(broker).ask, query))
             # A broker that is known to hang is queried again, but only a first snapshot waits for it.
             if not report_query.hangs or not self._is_polling:
@@ -402,6 +406,15 @@ class Watch:
         self._ages.update(behind, partitions, skips)
         await self._wait(self._ages.ask(behind, to, self._fetch_limit))
         return skips, self._ages.known() or NO_AGES  # The same object lets the cache reuse the groups.
+
+
+def _leaders_of_backlogs(behind: Mapping[int, list[Place]], partitions: Mapping[TopicPartition, Partition]) -> set[int]:
+    """Return the ids of the brokers that lead a partition in which a group has more than a small lag."""
+    return {
+        leader
+        for leader, places in behind.items()
+        if any((partitions[key].log_end or 0) - offset > _SMALL_LAG for key, offset in places)
+    }
 
 
 def _report(
