@@ -151,7 +151,9 @@ class Incident:
             return
         is_slow = self.scenario == "loss to retention" and now >= self.fault_at
         due = log.ends[max(0, len(log.ends) - 2 - self.delay * TICKS)]
-        log.read = max(log.start, min(due, log.poison, log.read + self.rate * (0.4 if is_slow else 6) / TICKS))
+        log.read = min(due, log.poison, log.read + self.rate * (0.4 if is_slow else 6) / TICKS)
+        if log.read < log.start:  # With `auto.offset.reset=earliest`, the consumer goes on with the oldest record.
+            log.read = min(due, log.start + 1)
         if log.read == log.poison < due:
             self._meet_poison(now, owner)
 

@@ -7,7 +7,7 @@ They are named tuples, because thousands are built and stored as JSON every seco
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from tinykraft_cluster.delays import Delay, with_delay
+from tinykraft_cluster.delays import TRAILING_MS, Delay, with_delay
 from tinykraft_cluster.events import MEMORY_MS, REPEATS, Churn, Jumps, Membership, is_remembered, with_change, with_jump
 
 # Rates are averages over at least this time. It holds two commits of a consumer with Kafka's default `auto.commit.interval.ms`.
@@ -16,8 +16,6 @@ WINDOW_MS = 10_000
 COMMIT_SECONDS = 6.0
 GAP_MS = 15_000  # If two samples are further apart, the time of a commit between them is unknown.
 WAITS_KEPT = 8
-# A healthy consumer's commits may trail its reading by this much, for example if it commits the batch before the present one.
-TRAILING_MS = 15_000
 NO_OWNER = 0
 
 
@@ -135,8 +133,11 @@ def advance(track: Track | None, at_ms: int, reading: Reading) -> Track:
     return _with_reading(track, at_ms, reading)
 
 
-def with_member_change(track: Track, growth: int) -> Track:
-    """Note that the group's members have changed at the time of the latest reading. It matters only while a record waits."""
+def with_member_change(track: Track, before: Track, growth: int) -> Track:
+    """Note that the group's members have changed between two tracks. It counts only while a record waits."""
+    if track.reading.committed != before.reading.committed:
+        # The rebalance may have caused this commit, which then says nothing about the rhythm.
+        track = track._replace(waits_ms=before.waits_ms, shortest_gap_ms=before.shortest_gap_ms, committed_at_ms=None)
     if track.waiting_since_ms is None:
         return track
     return track._replace(churn=with_change(track.churn, track.at_ms, growth))

@@ -142,7 +142,9 @@ class Judge:
         if reading.committed is not None and track.checkpoints and self._is_on_time(track) and not has_backlog:
             return Status.CAUGHT_UP, None
         obstacle = self._obstacle(position, track)
-        if steady_delay_ms(track.delays, track.noise_ms) is not None and obstacle is None:
+        delay_ms = steady_delay_ms(track.delays, track.noise_ms)
+        # Without a backlog, a delay within the noise is only that of rare commits.
+        if delay_ms is not None and obstacle is None and (has_backlog or delay_ms > track.noise_ms):
             return Status.CAUGHT_UP, Cause.STEADY_DELAY
         return trend_of(track) if has_backlog else (Status.UNKNOWN, obstacle or Cause.AWAITING_COMMIT)
 

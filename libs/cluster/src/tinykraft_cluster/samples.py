@@ -169,9 +169,11 @@ def _unlisted_readings(evidence: Evidence, group: GroupSample, membership: Membe
 
 def _advanced_track(before: Track | None, at_ms: int, reading: Reading, growth: int | None) -> Track:
     track = advance(before, at_ms, reading)
+    if before is None or growth is None:
+        return track
     # Members that come and go mean nothing to a topic that none of them wants.
-    is_left = before is not None and before.reading.is_subscribed is False and track.reading.is_subscribed is False
-    return track if growth is None or is_left else with_member_change(track, growth)
+    is_left = before.reading.is_subscribed is False and track.reading.is_subscribed is False
+    return track if is_left else with_member_change(track, before, growth)
 
 
 def _readings(sample: Sample, group: GroupSample) -> Mapping[str, Reading | None]:

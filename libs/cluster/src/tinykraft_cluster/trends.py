@@ -4,8 +4,8 @@ import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from tinykraft_cluster.delays import RATE_TOLERANCE
-from tinykraft_cluster.evidence import TRAILING_MS, WINDOW_MS, Checkpoint, Track
+from tinykraft_cluster.delays import RATE_TOLERANCE, TRAILING_MS
+from tinykraft_cluster.evidence import WINDOW_MS, Checkpoint, Track
 from tinykraft_cluster.samples import SPAN_MIN_MS
 from tinykraft_cluster.verdicts import Cause, Finding, Status
 
