@@ -25,7 +25,7 @@ def watched(name: str, status: Status, cause: Cause | None = None, *, is_abandon
     position = Position(name, "orders", 0, committed=2, log_end=5, seconds_behind=7.5)
     verdicts = (Verdict(position, status, cause),)
     progress = Progress(status, 3, cause=cause, cause_at=position, partitions=verdicts, is_abandoned=is_abandoned)
-    return WatchedGroup(Group(name, 1, "Stable", (), (position,)), progress)
+    return WatchedGroup(Group(name, state="Empty", coordinator=1, positions=(position,)), progress)
 
 
 HEALTHY = watched("healthy", Status.CAUGHT_UP)
@@ -50,6 +50,11 @@ def test_metrics_have_status_cause_and_both_lags() -> None:
     assert samples["tinykraft_group_status_info"].labels == labels
     values = [samples[f"tinykraft_group_{name}"].value for name in ("in_trouble", "abandoned", "lag_records", "lag_seconds")]
     assert values == [1, 0, 3, 7.5]
+
+
+def test_group_whose_members_are_unknown_gives_no_sign_of_life() -> None:
+    undescribed = replace(STUCK, group=replace(STUCK.group, state="Unknown"))
+    assert scraped(pages_of(undescribed))["tinykraft_group_abandoned"] == []
 
 
 def test_live_group_in_trouble_survives_the_bound_and_the_omission_is_counted() -> None:

@@ -47,7 +47,8 @@ def _metrics_of_groups(groups: list[WatchedGroup], cluster_id: str) -> list[Metr
         labels = [cluster_id, _label_of(watched.group.group_id)]
         status.add_metric([*labels, progress.status, progress.cause or "", _in_words(progress)], 1)
         in_trouble.add_metric(labels, int(progress.is_in_trouble))
-        abandoned.add_metric(labels, int(progress.is_abandoned))
+        if watched.group.member_count is not None:  # The alert rules take a single 0 as a sign of life for a day.
+            abandoned.add_metric(labels, int(progress.is_abandoned))
         if progress.lag is not None:
             lag.add_metric(labels, progress.lag)
         if watched.lag_seconds is not None:
