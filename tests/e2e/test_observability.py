@@ -138,6 +138,14 @@ def test_scrape_targets_serve_every_metric_that_dashboards_and_alerts_use(observ
     assert total(observed, "web", "board_http_requests_total", method="POST", route="/b/<slug:slug>/new", status="303") == 1
 
 
+def test_webs_worker_reports_the_status_of_each_group(observed: EmbeddedBoard) -> None:
+    def caught_up(group: str) -> float | None:
+        return total(observed, "web worker", "tinykraft_group_status_info", group=group, status="caught_up")
+
+    wait_until(lambda: all(map(caught_up, GROUPS)), "groups that have caught up")
+    assert total(observed, "web", "tinykraft_cluster_up") is None
+
+
 def test_no_public_port_serves_metrics(observed: EmbeddedBoard) -> None:
     assert {requests.get(f"{url}/metrics", timeout=TIMEOUT_SECONDS).status_code for url in observed.urls.values()} == {404}
 

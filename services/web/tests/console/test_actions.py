@@ -128,6 +128,17 @@ def test_one_partition_or_topic_is_reset_also_to_a_time(staff: Any, log: Log, or
         assert staff.post(f"{reset}?{query}", ACTIONS).status == 422, query
 
 
+def test_a_group_whose_id_is_a_dot_segment_is_reset_and_deleted(staff: Any, log: Log, orders: None) -> None:
+    log.commit("..", "orders", 1)
+    reset, delete = "/console/actions/reset/~2e2e", "/console/actions/delete/~2e2e"
+    page = staff.get("/console/groups/~2e2e").html
+    assert reset in page and delete in page
+    assert staff.post(f"{reset}?to=latest&scope=orders:0").location == "/console/groups/~2e2e"
+    assert offsets_of("..") == {"orders-0": 3}
+    staff.post(delete)
+    assert offsets_of("..") is None
+
+
 def test_a_skip_passes_the_previewed_record_and_no_other(staff: Any, log: Log) -> None:
     producer = Producer({"bootstrap.servers": log.bootstrap_servers, "transactional.id": "skipping"})
     producer.init_transactions(30)

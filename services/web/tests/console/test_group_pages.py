@@ -4,6 +4,7 @@ import html
 import re
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 from urllib.parse import urljoin
 
@@ -91,6 +92,13 @@ def test_live_group_in_trouble_stands_above_abandoned_groups(guest: Visitor, sho
     for path in ("/console", "/console/groups"):
         assert group_links(source(guest, path))[0] == "/console/groups/live"
     assert '<th scope="col"><a href="/console/groups/live">' in source(guest, "/console")
+
+
+def test_topic_that_a_group_has_left_adds_no_lag_in_the_list(guest: Visitor, show: Show) -> None:
+    moved = group("moved", is_live=True, subscribed_topics=("orders",))
+    show(replace(moved, positions=(*moved.positions, Position("moved", "old", 0, 0, 700))))
+    [summary] = guest.client.get("/console/groups").context["groups"]
+    assert summary.lag == 5
 
 
 def test_streams_group_is_listed_and_opens(guest: Visitor, show: Show) -> None:

@@ -27,9 +27,9 @@ pytestmark = pytest.mark.ci
 GROUP = "<b>team/a"
 
 
-def cluster(*logs, leader=1, members="m", state="Stable"):
+def cluster(*logs, leader=1, members="m", state="Stable", age=60.0):
     """Return a cluster in which GROUP reads the topic `orders`. Each log is (committed offset, end offset)."""
-    positions = tuple(Position(GROUP, "orders", index, *log, "m", seconds_behind=60.0) for index, log in enumerate(logs))
+    positions = tuple(Position(GROUP, "orders", index, *log, "m", seconds_behind=age) for index, log in enumerate(logs))
     group = Group(GROUP, state, 1, tuple(Member(name, "c", "h") for name in members), positions)
     partitions = {("orders", n): Partition("orders", n, leader, leader, (1,), (1,), log_end=log[1]) for n, log in enumerate(logs)}
     brokers = {1: Broker(1, "localhost", 1, fenced=False, answers=True)}
@@ -171,7 +171,7 @@ def test_outage_of_the_cluster_does_not_count_as_waiting(record, valkey):
 
 
 def test_stored_evidence_remembers_earlier_bursts(record, guest):
-    record({second - 80: cluster((5 * second, (second // 30 + 1) * 300)) for second in range(0, 81, 5)})
+    record({second - 80: cluster((5 * second, (second // 30 + 1) * 300), age=None) for second in range(0, 81, 5)})
     [group] = guest.client.get("/v1/console/groups").json()["items"]
     assert group["progress"]["status"] == "falling_behind"
 

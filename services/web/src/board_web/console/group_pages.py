@@ -1,11 +1,12 @@
 """Console pages for Kafka's consumer groups and the controller quorum. They show a polled snapshot of the cluster."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from django.core.exceptions import BadRequest
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import render
 from servicekit.rest.problems import Unavailable
+from tinykraft_cluster.monitor.polls import WatchedGroup
 from tinykraft_cluster.progress import assess
 from tinykraft_cluster.samples import partition_name
 from tinykraft_cluster.values import SHARE, Group, total_lag
@@ -46,6 +47,13 @@ class Summary:
         return None if None in delays else max((seconds or 0.0 for seconds in delays), default=None)
 
 
+def _summary(watched: WatchedGroup, letters: int) -> Summary:
+    """The offsets in a topic that the group has left are no lag, as in its status."""
+    progress = watched.progress
+    positions = tuple(verdict.position for verdict in progress.partitions if verdict.cause != Cause.UNSUBSCRIBED)
+    return Summary(replace(watched.group, positions=positions), letters, progress.status, progress.cause)
+
+
 @readable  # Admits whoever may read the console.
 def show_all(request: HttpRequest) -> HttpResponse:
     """List the groups, worst first, or with `?group=` those whose names contain that text."""
@@ -54,7 +62,7 @@ def show_all(request: HttpRequest) -> HttpResponse:
     poll = poll_of(snapshot)
     found = [watched for watched in poll.groups if wanted.lower() in watched.group.group_id.lower()]
     found.sort(key=lambda watched: (-watched.progress.rank, watched.group.type == SHARE))
-    groups = [Summary(row.group, counts.get(row.group.group_id, 0), row.progress.status, row.progress.cause) for row in found]
+    groups = [_summary(watched, counts.get(watched.group.group_id, 0)) for watched in found]
     context = {
         "snapshot": snapshot,
         "groups": groups,

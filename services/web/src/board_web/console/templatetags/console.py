@@ -143,7 +143,7 @@ def _lag(group: str, history: tuple[int | None, ...], current_lag: int | None, i
 
 @register.filter
 def map_label(name: str) -> SafeString:
-    """Shorten a long name in its middle, so that it does not push the map's other columns out of sight."""
+    """Shorten a long name in its middle, so that it does not push the rest of the map's page out of sight."""
     if len(name) <= _LABEL_CHARACTERS_MAX:
         return escape(name)
     half = _LABEL_CHARACTERS_MAX // 2
