@@ -13,7 +13,7 @@ from threading import Event
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewPartitions
 from kafka import KafkaConsumer
 from peers.java import PROGRAM_FLAGS, compiled, java, streams_jars
 from repeats import soak_after
@@ -96,6 +96,89 @@ def test_default_clients_are_healthy_until_they_block(target, make_topic, tmp_pa
         cleanup.callback(process.kill)
         readers = [pool.submit(read, servers, topic, stop) for read in (read_with_librdkafka, read_with_kafka_python)]
         asyncio.run(watch_and_block(servers, topic))
+    for reader in readers:
+        reader.result()
+
+
+def read_until_poison(settings, topic, stop, on_poison):
+    """Read a topic with one consumer after another. `on_poison` returns whether the present one crashes."""
+    settings = settings | {"group.id": topic, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    while not stop.is_set():
+        with closing(Consumer(settings)) as consumer:
+            consumer.subscribe([topic])
+            while not stop.is_set():
+                message = consumer.poll(0.5)
+                if message is None or message.error():
+                    continue
+                if message.value() != b"poison":
+                    consumer.commit(message)
+                elif on_poison(consumer, message):
+                    break
+        stop.wait(5)
+
+
+async def watch_incidents(servers, topics, expected, begin):
+    """Write to each topic once a second. Begin the incidents once all groups are caught up, and wait for their causes."""
+    producer, samples = Producer({"bootstrap.servers": servers}), deque(maxlen=12)
+    has_begun, polls_in_a_row = False, 0
+    async with Watch(servers, TIMEOUT_SECONDS) as watch:
+        while polls_in_a_row < 15:
+            for topic in topics.values():
+                write(producer, topic, 2)
+            await asyncio.sleep(1)
+            cluster = await watch.snapshot()
+            sample = sample_of(cluster, int(time.monotonic() * 1000), cluster.groups.values())
+            samples.append(with_evidence(sample, samples[-1] if samples else None))
+            progress = {name: assess(cluster.groups[topic], samples) for name, topic in topics.items() if topic in cluster.groups}
+            found = {name: (each.status, each.cause) for name, each in progress.items()}
+            print(found)
+            if has_begun:
+                assert found == expected or not polls_in_a_row, "a cause flickers"
+                polls_in_a_row += found == expected
+            elif [each.status for each in progress.values() if each.commit_seconds is not None] == [Status.CAUGHT_UP] * len(
+                topics
+            ):
+                has_begun = True
+                begin()
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(400)
+def test_incidents_with_a_history_keep_their_causes(target, make_topic):
+    address, stop = {"bootstrap.servers": target.bootstrap_servers}, Event()
+
+    def crash(consumer, message):
+        stop.wait(2)  # A classic group shows no member that has come and gone between two polls.
+        return True
+
+    def rewind(consumer, message):
+        start = TopicPartition(message.topic(), 0, 0)
+        stop.wait(3)  # A poll has to see both offsets.
+        consumer.commit(offsets=[start], asynchronous=False)
+        stop.wait(3)
+        consumer.seek(start)
+
+    def block(consumer, message):
+        stop.wait()
+
+    reactions = {Cause.CRASH_LOOP: crash, Cause.REPLAY: rewind, Cause.REBALANCE_STALLED: block, Cause.UNASSIGNED: block}
+    topics = {cause: make_topic() for cause in reactions}
+    with ThreadPoolExecutor(len(topics) + 1) as pool, ExitStack() as cleanup:
+        cleanup.callback(stop.set)
+        readers = [pool.submit(read_until_poison, address, topics[cause], stop, reactions[cause]) for cause in topics]
+
+        def begin():
+            admin, producer, grown = AdminClient(address), Producer(address), topics[Cause.UNASSIGNED]
+            admin.create_partitions([NewPartitions(grown, 2)])[grown].result(TIMEOUT_SECONDS)
+            wait_until(lambda: 1 in producer.list_topics(grown, TIMEOUT_SECONDS).topics[grown].partitions, "the new partition")
+            for topic in topics.values():
+                producer.produce(topic, b"poison", partition=1 if topic == grown else 0)
+            assert producer.flush(TIMEOUT_SECONDS) == 0
+            stop.wait(3)
+            readers.append(pool.submit(read_until_poison, address, topics[Cause.REBALANCE_STALLED], stop, block))
+
+        expected = {cause: (Status.STUCK, cause) for cause in topics}
+        asyncio.run(watch_incidents(target.bootstrap_servers, topics, expected, begin))
     for reader in readers:
         reader.result()
 
