@@ -78,6 +78,7 @@ nav:
           - docs/getting-started.ko.md
           - docs/learn/README.ko.md
           - docs/monitor.ko.md
+          - docs/group-status.ko.md
           - docs/exercises.ko.md
           - docs/overview.ko.md
           - docs/tours/event.ko.md
