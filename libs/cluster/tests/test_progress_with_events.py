@@ -98,6 +98,7 @@ def test_crash_loop_before_the_first_commit_is_found():
     found = history(150, group_at)
     assert findings(found[80:]) == {(Status.STUCK, Cause.CRASH_LOOP)}
     assert found[-1].stuck_at.next_offset == 0
+    assert all(progress.is_undecided or progress.is_in_trouble for progress in found[22:])
 
 
 def test_consumers_that_stop_and_start_one_by_one_are_no_crash_loop():
@@ -125,6 +126,23 @@ def test_loss_is_remembered_for_ten_minutes_and_is_no_reading():
 def test_deletion_of_records_that_were_read_is_no_loss(trail):
     found = history(100, lambda second: group_of(at(40 * last_commit(second), 9000, log_start=second // 30 * (1200 + trail))))
     assert {progress.lost for progress in found} == {0}
+
+
+def test_stale_offset_beside_a_purge_is_no_loss():
+    def group_at(second):
+        purged, committed = second // 30 * 30, (second - (second == 120)) // 30 * 30
+        start, offset, end = (10 * moment + 2000 * (moment >= 100) for moment in (purged, committed, second))
+        return group_of(at(offset, end, log_start=start))
+
+    assert not any(progress.is_in_trouble for progress in history(200, group_at)[121:])
+
+
+def test_deleted_marker_of_a_transaction_is_no_trouble():
+    assert not assess(group_of(at(100, 101, log_start=101)), []).is_in_trouble
+
+
+def test_partition_without_a_leader_does_not_hide_a_dead_consumer():
+    assert assess(group_of(at(100, 1000), at(100, None, 1), members=()), []).is_in_trouble
 
 
 def test_consumer_that_keeps_returning_to_the_start_is_stuck_until_it_stops():
@@ -167,7 +185,7 @@ def test_topic_that_the_group_has_left_does_not_count_also_during_restarts():
     }
 
 
-def trailing(second, speed=1.0, stops_at=1000):
+def trailing(second, speed=1.0, stops_at=10_000):
     """Ten records arrive a second. The consumer begins a minute behind, and reads at this fraction of that rate."""
     committed = int(10 * speed * last_commit(min(second, stops_at)))
     return group_of(at(committed, 10 * (second + 60), seconds_behind=second + 60 - committed / 10))
@@ -194,6 +212,25 @@ def test_delay_that_grows_slowly_from_nothing_is_never_steady():
         return group_of(at(committed, 10 * second, seconds_behind=second - committed / 10))
 
     assert findings(history(900, group_at)[160:]) == {(Status.FALLING_BEHIND, None)}
+
+
+def test_slow_drift_stays_trouble_once_it_is_found():
+    found = progresses((second, trailing(second, 0.95)) for second in range(0, 2400, 4))
+    assert findings(progress for second, progress in found if second > 500) == {(Status.FALLING_BEHIND, None)}
+
+
+def test_slow_consumer_falls_behind_through_restarts():
+    def group_at(second):
+        member, committed = f"m{second // 20}", 3 * last_commit(second)
+        position = at(committed, 10 * second, member=member, seconds_behind=second - committed / 10)
+        return group_of(position, members=(member,), state="PreparingRebalance" * (second % 20 < 4))
+
+    assert findings(history(300, group_at)[60:]) == {(Status.FALLING_BEHIND, None)}
+
+
+def test_burst_whose_records_grow_old_while_they_are_read_is_no_trouble():
+    found = history(300, lambda second: group_of(at(10 * last_commit(second), 5000, seconds_behind=second)))
+    assert findings(found[20:]) == {(Status.CATCHING_UP, None)}
 
 
 @pytest.mark.parametrize(("other_rate", "cause"), [(10, Cause.OVERLOADED_PARTITION), (50, None)])

@@ -1,6 +1,6 @@
-"""Finds out whether a group reads each record after about the same delay, as the consumer of a retry topic does.
+"""Follows the age of records at their commits, which is steady for the consumer of a retry topic, and grows for a slow one.
 
-Such a group's lag rises and falls with the traffic, so its rates mislead. The age of the records that it commits stays the same.
+The rates cannot tell these apart if they are close, and restarts keep interrupting their measurement.
 """
 
 from typing import NamedTuple
@@ -14,32 +14,43 @@ TRAILING_MS = 15_000
 
 
 class Delay(NamedTuple):
-    """The age of the oldest record that a commit at `at_ms` has covered."""
+    """The age of the oldest record that a commit at `at_ms` has covered, and the number of records that it has left."""
 
     at_ms: int
     age_ms: int
+    left: int
 
 
 def with_delay(delays: tuple[Delay, ...], newest: Delay, noise_ms: int) -> tuple[Delay, ...]:
-    """Add a measurement, and return three: the baseline, the next baseline, and the newest.
+    """Add a measurement, and return three: the baseline, the one that is furthest from it, and the newest.
 
-    `noise_ms` is how much the ages vary in a group that keeps up.
+    The baseline stays, so that even a slow drift adds up. `noise_ms` is how much the ages vary in a group that keeps up.
     """
     if not delays or newest.age_ms <= TRAILING_MS:
         return newest, newest, newest
-    baseline, successor, previous = delays
-    drop_ms = baseline.age_ms - newest.age_ms
-    was_backlog = drop_ms > max(noise_ms, RATE_TOLERANCE * (newest.at_ms - baseline.at_ms))
+    baseline, furthest, previous = delays
+    drift_ms = newest.age_ms - baseline.age_ms
+    # A burst makes the ages rise while it is read, but then fewer and fewer records are left.
+    is_rising = drift_ms > 0 and newest.age_ms > furthest.age_ms and newest.left >= furthest.left
+    if is_rising or (drift_ms < 0 and -drift_ms > abs(furthest.age_ms - baseline.age_ms)):
+        furthest = newest
+    was_backlog = -drift_ms > max(noise_ms, RATE_TOLERANCE * (newest.at_ms - baseline.at_ms))
     # A consumer that is too slow gets its delay little by little. One that is told to wait has it at once.
-    is_step = newest.age_ms - previous.age_ms > noise_ms
-    if was_backlog or is_step:
+    is_step = previous.age_ms <= TRAILING_MS and drift_ms > noise_ms
+    is_near = abs(drift_ms) <= noise_ms and baseline.age_ms > TRAILING_MS
+    has_settled = not is_near and newest.at_ms - furthest.at_ms > MEMORY_MS / 2
+    if was_backlog or is_step or has_settled:
         return newest, newest, newest
-    # The baseline stays while the delay is near it, so that even a slow drift adds up and is found.
-    if abs(drop_ms) <= noise_ms and baseline.age_ms > TRAILING_MS:
-        return baseline, newest, newest
-    if newest.at_ms - successor.at_ms > MEMORY_MS / 2:
-        return successor, newest, newest
-    return baseline, successor, newest
+    return baseline, furthest, newest
+
+
+def growing_at_ms(delays: tuple[Delay, ...], noise_ms: int) -> int | None:
+    """Return when the delay and the backlog last reached a new peak. Return None if they have not grown, or are well past it."""
+    if not delays:
+        return None
+    baseline, peak, newest = delays
+    has_grown = min(peak.age_ms, newest.age_ms) - baseline.age_ms > noise_ms
+    return peak.at_ms if has_grown and newest.left > (1 - RATE_TOLERANCE) * peak.left else None
 
 
 def steady_delay_ms(delays: tuple[Delay, ...], noise_ms: int) -> int | None:

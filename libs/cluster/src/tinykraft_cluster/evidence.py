@@ -17,6 +17,7 @@ COMMIT_SECONDS = 6.0
 GAP_MS = 15_000  # If two samples are further apart, the time of a commit between them is unknown.
 WAITS_KEPT = 8
 NO_OWNER = 0
+MARKER_OFFSETS = 1  # A consumer need not commit past a transaction's marker, so the deletion of one offset shows no loss.
 
 
 class Reading(NamedTuple):
@@ -254,8 +255,10 @@ def _with_loss(track: Track, commit: Checkpoint, start: int) -> Track:
     To pass the start of the log is not enough, because the consumer may have fetched the records before they were deleted.
     """
     origin = track.reading.committed
-    if origin is None or not origin < start <= commit.committed:
+    if origin is None or not origin + MARKER_OFFSETS < start <= commit.committed:
         return track
+    if track.checkpoints and track.backlog_since_ms is None and track.waited_ms <= track.noise_ms:
+        return track  # It kept up, so the deletion followed its reading. The offset that was sampled before may have been stale.
     per_ms = _consumed_per_ms(track.checkpoints) or 0
     read = round(per_ms * (track.shortest_gap_ms or 0))
     most_read = read + per_ms * COMMIT_SECONDS * 1000
@@ -295,7 +298,8 @@ def _with_commit(track: Track, commit: Checkpoint, reading: Reading) -> Track:
     backlog_since_ms = _backlog_since(track, commit)
     delays = track.delays
     if before.age_ms is not None:
-        delays = with_delay(delays, Delay(commit.at_ms, before.age_ms + commit.at_ms - track.at_ms), track.noise_ms)
+        newest = Delay(commit.at_ms, before.age_ms + commit.at_ms - track.at_ms, max(0, before.end - commit.committed))
+        delays = with_delay(delays, newest, track.noise_ms)
     return without_wait(track)._replace(
         checkpoints=_appended(track.checkpoints, commit),
         waits_ms=(*track.waits_ms, track.waited_ms)[-WAITS_KEPT:] if is_typical else track.waits_ms,

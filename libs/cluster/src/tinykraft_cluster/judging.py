@@ -5,16 +5,17 @@ The first of these questions that has an answer decides:
 1. Does the history show a loop, in which members restart or the offset returns and nothing new is read?
 2. Has the group left the topic?
 3. Is a commit overdue? Neither a restart nor a rebalance ends that.
-4. Is nobody reading, because the group rebalances or has no members?
-5. Do records only await their commit, or is there a backlog, and what is its trend?
+4. Do the delay and the backlog keep growing, across restarts and rebalances?
+5. Is nobody reading, because the group rebalances or has no members?
+6. Do records only await their commit, or is there a backlog, and what is its trend?
 """
 
 from collections import Counter, defaultdict
 from dataclasses import replace
 
-from tinykraft_cluster.delays import steady_delay_ms
+from tinykraft_cluster.delays import growing_at_ms, steady_delay_ms
 from tinykraft_cluster.events import MEMORY_MS, REPEATS, Jumps
-from tinykraft_cluster.evidence import COMMIT_SECONDS, NO_OWNER, Evidence, Track, advance, without_wait
+from tinykraft_cluster.evidence import COMMIT_SECONDS, MARKER_OFFSETS, NO_OWNER, Evidence, Track, advance, without_wait
 from tinykraft_cluster.rhythm import COLD_TIMEOUT_MS, MARGIN_MS, rhythm_of, timeout_after, usual_waits_ms
 from tinykraft_cluster.samples import Window, partition_name, reading_of
 from tinykraft_cluster.trends import Rates, backlog_rates, rates_between, trend_of
@@ -43,6 +44,7 @@ class Judge:
         self.tracks = _tracks(group, self._positions, evidence)
         self.rhythm = rhythm_of(self.tracks.values(), evidence.interval_ms)
         self.of_whole_group = self._judge_group()
+        self._has_no_consumer = self.of_whole_group is not None and self.of_whole_group[0] == Status.NO_MEMBERS
         # By owner, the partitions whose backlog is being read.
         self._backlogs: dict[int, list[Track]] = defaultdict(list)
         for track in self.tracks.values():
@@ -60,7 +62,9 @@ class Judge:
         finding = self._loop(position, track)
         if finding is None and track.reading.is_subscribed is False:
             return Verdict(position, Status.NO_MEMBERS, Cause.UNSUBSCRIBED)
-        finding = finding or self._overdue(position, track) or self.of_whole_group or self._judge_partition(position, track)
+        if finding is None and not self._has_no_consumer:
+            finding = self._overdue(position, track) or _growth(track)
+        finding = finding or self.of_whole_group or self._judge_partition(position, track)
         status, cause = _with_jumps(position, track, finding)
         if position.is_compacted and position.lag and status == Status.NO_MEMBERS:
             cause = cause or Cause.COMPACTED
@@ -97,8 +101,6 @@ class Judge:
     def _overdue(self, position: Position, track: Track) -> Finding | None:
         """Return why a partition is stuck, or None if its commit is not overdue."""
         reading = track.reading
-        if self.of_whole_group and self.of_whole_group[0] == Status.NO_MEMBERS:
-            return None
         if not reading.unread:
             return None
         is_rebalancing = self._group.state in REBALANCING_STATES
@@ -211,7 +213,7 @@ def _unlisted_positions(group: Group, evidence: Evidence) -> tuple[Position, ...
     """Return where consumers crash before their first commit. Between its members, such a group has no position at all."""
     positions = []
     for name, track in evidence.tracks.items():
-        if track.reading.committed is None and _is_restarting(track):
+        if track.reading.committed is None and track.churn is not None and track.churn.phases >= REPEATS:
             topic, _, index = name.rpartition("-")
             positions.append(Position(group.group_id, topic, int(index), None, track.reading.end, log_start=track.reading.start))
     return tuple(positions)
@@ -243,6 +245,12 @@ def _is_new(position: Position, track: Track) -> bool:
         return track.reading.unread <= FEW_RECORDS and track.backlog_since_ms is None
     # An age of zero may come from a timestamp in the future.
     return 0 < position.seconds_behind <= COMMIT_SECONDS
+
+
+def _growth(track: Track) -> Finding | None:
+    at_ms = growing_at_ms(track.delays, track.noise_ms)
+    is_growing = at_ms is not None and track.at_ms - at_ms <= _GRACE_MS and track.reading.unread > 0
+    return (Status.FALLING_BEHIND, None) if is_growing and not track.reading.is_held else None
 
 
 def _is_within_delay(track: Track) -> bool:
@@ -280,7 +288,7 @@ def _with_jumps(position: Position, track: Track, finding: Finding) -> Finding:
         return finding
     if _is_recurring(track.losses, track.at_ms) and status != Status.NO_MEMBERS:
         return Status.FALLING_BEHIND, Cause.RECORDS_DELETED
-    if track.losses or _deleted_unread(position, track):
+    if track.losses or _deleted_unread(position, track) > MARKER_OFFSETS:
         return status, Cause.RECORDS_DELETED
     if track.rewinds and position.committed is not None and position.committed < track.rewinds.furthest:
         return status, Cause.REPLAY

@@ -72,12 +72,14 @@ class Progress:
     @property
     def is_in_trouble(self) -> bool:
         """Whether somebody should look. That includes an abandoned group with a lag, whose consumer may have died unseen."""
-        return is_trouble(self.status, self.cause, self.lag)
+        # One partition without a leader makes the group's lag unknown, although records may wait in the others.
+        return is_trouble(self.status, self.cause, self.lag) or any(verdict.is_in_trouble for verdict in self.partitions)
 
     @property
     def is_undecided(self) -> bool:
         """Whether the evidence shows neither trouble nor that the group is well."""
-        return self.status in (Status.UNKNOWN, Status.REBALANCING) and not self.is_in_trouble
+        is_between_restarts = self.status == Status.NO_MEMBERS and self.restarts > 0
+        return (self.status in (Status.UNKNOWN, Status.REBALANCING) or is_between_restarts) and not self.is_in_trouble
 
     @property
     def rank(self) -> int:
