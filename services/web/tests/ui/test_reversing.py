@@ -39,7 +39,8 @@ def test_every_url_tag_names_a_pattern_and_has_its_arguments() -> None:
     """Also in the branches of templates that no other test renders."""
     paths = Path(board_web.__file__).parent.glob("*/templates/*/*.html")
     sources = [get_template(f"{path.parent.name}/{path.name}").template.source for path in paths]
-    nodes = [Template(tag).nodelist[0] for source in sources for tag in re.findall(r"{% url .*?%}", source)]
+    tags = [tag for source in sources for tag in re.findall(r"{% url .*?%}", source)]
+    nodes = [Template("{% load console %}" + tag).nodelist[1] for tag in tags]  # That library has the filter `group_path`.
     without_a_board = [(route.name, 0) for route in standalone_urls.urlpatterns if getattr(route, "name", None)]
     assert len(nodes) > 150 and all(isinstance(node, CachedURLNode) for node in nodes)
     assert {(node.view_name.var, len(node.args)) for node in nodes} <= {*patterns(), *without_a_board}
