@@ -1,9 +1,11 @@
 """The history of offsets in a real Valkey, and the diagram, the group's page and the REST API that show it."""
 
 import asyncio
+import json
 import random
 import re
 import time
+import zlib
 from dataclasses import replace
 from unittest.mock import AsyncMock
 
@@ -168,6 +170,15 @@ def test_outage_of_the_cluster_does_not_count_as_waiting(record, valkey):
     Recorder(valkey).record(back_at_ms, snapshot.cluster)
     evidence = store.latest_evidence(valkey, back_at_ms, back_at_ms).evidence
     assert evidence[GROUP].tracks["orders-0"].waited_ms == 4000
+
+
+def test_evidence_under_the_former_key_is_read_and_expires_but_none_is_written_there(valkey):
+    former_key = f"{store.PREFIX}evidence"
+    valkey.zadd(former_key, {zlib.compress(json.dumps([1000, {GROUP: [{}, 5000]}]).encode()): 1000})
+    assert store.latest_evidence(valkey, 0, 2000).evidence[GROUP].interval_ms == 5000
+    Recorder(valkey).record(1_000_000, cluster((1, 2)))
+    assert not valkey.exists(former_key)
+    assert "orders-0" in store.latest_evidence(valkey, 0, 1_000_000).evidence[GROUP].tracks
 
 
 def test_stored_evidence_remembers_earlier_bursts(record, guest):

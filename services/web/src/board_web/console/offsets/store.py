@@ -23,7 +23,8 @@ DAY_SECONDS = 24 * 3600
 BYTES_MAX = 800_000
 MARKERS_BYTES_MAX = 200_000
 _MARKERS = f"{PREFIX}markers"
-_EVIDENCE = f"{PREFIX}evidence"
+# Release 1.3.0 cannot read newer evidence, and may run during a rolling upgrade or after a rollback. So its key is only read.
+_EVIDENCE, _FORMER_EVIDENCE = f"{PREFIX}evidence-2", f"{PREFIX}evidence"
 
 
 @dataclass(frozen=True)
@@ -73,15 +74,20 @@ def add_evidence(client: Redis, sample: Sample) -> None:
     text = json.dumps((sample.at_ms, sample.evidence), separators=(",", ":"))
     data = zlib.compress(text.encode(), 1)
     bytes_max = max(BYTES_MAX, 3 * len(data))
+    kept_seconds = RESOLUTIONS[0].kept_seconds
     with client.pipeline(transaction=False) as pipe:
-        _append(pipe, _EVIDENCE, sample.at_ms, data, kept_seconds=RESOLUTIONS[0].kept_seconds, bytes_max=bytes_max)
+        _append(pipe, _EVIDENCE, sample.at_ms, data, kept_seconds=kept_seconds, bytes_max=bytes_max)
+        pipe.zremrangebyscore(_FORMER_EVIDENCE, "-inf", f"({sample.at_ms - kept_seconds * 1000}")
         pipe.execute()
 
 
 def latest_evidence(client: Redis, from_ms: int, until_ms: int) -> Sample | None:
     """Return the last evidence of this time, in a sample without groups."""
-    entries: Any = client.zrevrangebyscore(_EVIDENCE, until_ms, from_ms, start=0, num=1)
-    return _decode_evidence(entries[0]) if entries else None
+    for key in (_EVIDENCE, _FORMER_EVIDENCE):
+        entries: Any = client.zrevrangebyscore(key, until_ms, from_ms, start=0, num=1)
+        if entries:
+            return _decode_evidence(entries[0])
+    return None
 
 
 @lru_cache(1)
