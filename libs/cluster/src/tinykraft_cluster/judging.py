@@ -258,7 +258,8 @@ def _is_within_delay(track: Track) -> bool:
     delay_ms, age_ms = steady_delay_ms(track.delays, track.noise_ms), track.reading.age_ms
     if delay_ms is None or age_ms is None or track.stalled_ms > MEMORY_MS:
         return False
-    return age_ms <= delay_ms + (track.shortest_gap_ms or 0) + MARGIN_MS
+    # A delay within the noise is only that of rare commits, for which the timeout already allows.
+    return delay_ms > track.noise_ms and age_ms <= delay_ms + (track.shortest_gap_ms or 0) + MARGIN_MS
 
 
 def _is_restarting(track: Track) -> bool:
