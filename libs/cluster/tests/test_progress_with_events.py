@@ -214,6 +214,11 @@ def test_delay_that_grows_slowly_from_nothing_is_never_steady():
     assert findings(history(900, group_at)[160:]) == {(Status.FALLING_BEHIND, None)}
 
 
+def test_slow_drift_is_no_success_before_it_is_found():
+    found = history(200, lambda second: trailing(second, 0.9))
+    assert all(progress.is_undecided or progress.is_in_trouble for progress in found)
+
+
 def test_slow_drift_stays_trouble_once_it_is_found():
     found = progresses((second, trailing(second, 0.95)) for second in range(0, 2400, 4))
     assert findings(progress for second, progress in found if second > 500) == {(Status.FALLING_BEHIND, None)}

@@ -53,6 +53,14 @@ def growing_at_ms(delays: tuple[Delay, ...], noise_ms: int) -> int | None:
     return peak.at_ms if has_grown and newest.left > (1 - RATE_TOLERANCE) * peak.left else None
 
 
+def may_be_growing(delays: tuple[Delay, ...]) -> bool:
+    """Return whether a delay that is still within the noise has just reached a new peak, as it would if it grew slowly."""
+    baseline, peak, newest = delays
+    # Measurements scatter by a second or two, so a peak counts only if it is not negligible beside the time that has passed.
+    has_drifted = peak.age_ms - baseline.age_ms > RATE_TOLERANCE / 5 * (peak.at_ms - baseline.at_ms)
+    return has_drifted and newest.at_ms - peak.at_ms <= TRAILING_MS
+
+
 def steady_delay_ms(delays: tuple[Delay, ...], noise_ms: int) -> int | None:
     """Return the latest delay if it is steady, or else None."""
     if not delays:

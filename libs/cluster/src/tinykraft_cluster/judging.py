@@ -13,7 +13,7 @@ The first of these questions that has an answer decides:
 from collections import Counter, defaultdict
 from dataclasses import replace
 
-from tinykraft_cluster.delays import growing_at_ms, steady_delay_ms
+from tinykraft_cluster.delays import growing_at_ms, may_be_growing, steady_delay_ms
 from tinykraft_cluster.events import MEMORY_MS, REPEATS, Jumps
 from tinykraft_cluster.evidence import COMMIT_SECONDS, MARKER_OFFSETS, NO_OWNER, Evidence, Track, advance, without_wait
 from tinykraft_cluster.rhythm import COLD_TIMEOUT_MS, MARGIN_MS, rhythm_of, timeout_after, usual_waits_ms
@@ -147,7 +147,7 @@ class Judge:
         delay_ms = steady_delay_ms(track.delays, track.noise_ms)
         # Without a backlog, a delay within the noise is only that of rare commits.
         if delay_ms is not None and obstacle is None and (has_backlog or delay_ms > track.noise_ms):
-            return Status.CAUGHT_UP, Cause.STEADY_DELAY
+            return (Status.UNKNOWN, Cause.MEASURING) if may_be_growing(track.delays) else (Status.CAUGHT_UP, Cause.STEADY_DELAY)
         return trend_of(track) if has_backlog else (Status.UNKNOWN, obstacle or Cause.AWAITING_COMMIT)
 
     def _obstacle(self, position: Position, track: Track) -> Cause | None:
