@@ -148,7 +148,6 @@ def test_incidents_with_a_history_keep_their_causes(target, make_topic):
     address, stop = {"bootstrap.servers": target.bootstrap_servers}, Event()
 
     def crash(consumer, message):
-        stop.wait(2)  # A classic group shows no member that has come and gone between two polls.
         return True
 
     def rewind(consumer, message):

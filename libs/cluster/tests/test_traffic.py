@@ -12,8 +12,9 @@ from confluent_kafka.admin import AdminClient
 from tinykraft.testing import BrokerProcess
 from tinykraft_cluster import budget, skips
 from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.events import membership_of
 from tinykraft_cluster.snapshots import PAUSE_SECONDS_MAX, Watch
-from tinykraft_cluster.values import Position
+from tinykraft_cluster.values import Group, Position
 from waiting import TIMEOUT_SECONDS
 
 pytestmark = pytest.mark.ci
@@ -38,6 +39,13 @@ class Scene:
         with closing(Consumer({"bootstrap.servers": self.servers, "group.id": group})) as consumer:
             consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
 
+    def visit(self) -> None:
+        """Join `readers`, read a record, and leave without a commit."""
+        settings = {"bootstrap.servers": self.servers, "group.id": "readers", "enable.auto.commit": False}
+        with closing(Consumer(settings)) as consumer:
+            consumer.subscribe(["orders"])
+            assert consumer.poll(TIMEOUT_SECONDS).error() is None
+
     def write_transaction(self) -> None:
         producer = Producer({"bootstrap.servers": self.servers, "transactional.id": "writer"})
         producer.init_transactions(TIMEOUT_SECONDS)
@@ -46,16 +54,19 @@ class Scene:
         producer.commit_transaction(TIMEOUT_SECONDS)
 
     def positions(self, *steps: Callable[[], object]) -> list[Position]:
-        """Return the position of `readers` after each step. The bytes of the first snapshot are not counted."""
+        return [group.positions[0] for group in self.groups(*steps)]
 
-        async def watch() -> list[Position]:
+    def groups(self, *steps: Callable[[], object]) -> list[Group]:
+        """Return `readers` at first and after each step. The bytes of the first snapshot are not counted."""
+
+        async def watch() -> list[Group]:
             async with Watch(self.servers, TIMEOUT_SECONDS) as cluster_watch:
                 found = [await cluster_watch.snapshot()]
                 self.received_bytes = 0
                 for step in steps:
                     step()
                     found.append(await cluster_watch.snapshot())
-                return [cluster.groups["readers"].positions[0] for cluster in found]
+                return [cluster.groups["readers"] for cluster in found]
 
         return asyncio.run(watch())
 
@@ -103,6 +114,16 @@ def test_rewind_gets_its_age_although_other_fetches_have_run_into_debt(scene: Sc
     scene.commit(1)
     *_, rewound = scene.positions(lambda: scene.commit(2), lambda: scene.commit(0))
     assert rewound.seconds_behind / 3600 == pytest.approx(4, abs=0.1)
+
+
+def test_member_that_comes_and_goes_between_two_snapshots_is_noticed_but_a_commit_is_no_visit(scene: Scene) -> None:
+    scene.write(10)
+    scene.commit(0)
+    groups = scene.groups(scene.visit, lambda: scene.commit(0), scene.visit)
+    assert [group.member_count for group in groups] == [0, 0, 0, 0]
+    assert [group.unseen_generation for group in groups] == [None, 1, 1, 3]  # Leaving begins a generation too.
+    fingerprints = [membership_of(group, 0).fingerprint for group in groups]
+    assert [fingerprints.index(fingerprint) for fingerprint in fingerprints] == [0, 1, 1, 3]
 
 
 def test_log_start_under_a_backlog_is_new_in_every_snapshot(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,11 +7,11 @@ only after all that it loaded is committed. Later changes go through `journal`. 
 """
 
 import logging
-import struct
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from typing import Generic, TypeVar, cast
 
+from tinykraft_wire.client.partitioner import partition_for_coordinator
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import NO_PRODUCER_ID, BatchHeader, Buffer
@@ -35,12 +35,7 @@ M = TypeVar("M", bound=StateMachine)
 @lru_cache(maxsize=128)
 def partition_of(key: str, count: int) -> int:
     """Return the partition of a group id or transactional id, by Java's string hash, as Kafka does."""
-    hashed = 0
-    for (unit,) in struct.iter_unpack(">H", key.encode("utf-16-be", "surrogatepass")):
-        hashed = (hashed * 31 + unit) & 0xFFFFFFFF
-    signed = hashed - 2**32 if hashed >= 2**31 else hashed
-    # -2**31 has no absolute value in a Java int, so Kafka's ``Utils.abs`` returns 0 for it.
-    return 0 if signed == -(2**31) else abs(signed) % count
+    return partition_for_coordinator(key, count)
 
 
 class CoordinatorRuntime(Generic[M]):

@@ -19,7 +19,7 @@ class Membership(NamedTuple):
     """A group's members.
 
     - `size`: their number, or None if the broker did not describe them.
-    - `fingerprint`: changes with their ids. It covers the epoch, which also shows a member that came and went between two polls.
+    - `fingerprint`: changes with their ids. It covers the epoch or generation, which also shows a visit between two polls.
     - `seen_at_ms`: when the group last had a member, or None if that was not within `MEMORY_MS`.
     - `rebalancing_since_ms`: when the present rebalance was first seen, or None if there is none.
     """
@@ -81,7 +81,7 @@ def is_remembered(event_at_ms: int | None, at_ms: int) -> bool:
 
 def membership_of(group: Group, at_ms: int) -> Membership:
     """Return what one snapshot shows about a group's members."""
-    identity = repr((group.epoch, sorted(member.member_id for member in group.members)))
+    identity = repr((group.epoch, group.unseen_generation, sorted(member.member_id for member in group.members)))
     seen_at_ms = None if group.member_count == 0 else at_ms
     rebalancing_since_ms = at_ms if group.state in REBALANCING_STATES else None
     return Membership(group.member_count, zlib.crc32(identity.encode()), seen_at_ms, rebalancing_since_ms)

@@ -31,6 +31,7 @@ from tinykraft_cluster.ages import Ages
 from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Address, Conversation, Newest, NoResponse, Query
+from tinykraft_cluster.generations import Generations
 from tinykraft_cluster.merging import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Report
 from tinykraft_cluster.queries import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview, Reassignments
 from tinykraft_cluster.record_times import Place
@@ -123,6 +124,7 @@ class Watch:
         # A second connection to the metadata source, because a query that is forwarded to the controller blocks its connection.
         self._quorum_source: Conversation | None = None
         self._ages = Ages()
+        self._generations = Generations()
         self._skips = Skips()  # Finds the transaction markers and aborted records, which do not count as lag.
         # A broker asks the share coordinators for these offsets, which may block the connection. So they get their own.
         self._share_sources: dict[Address, Conversation] = {}
@@ -146,7 +148,8 @@ class Watch:
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         running: tuple[Newest[Any], ...] = (self._quorum, self._reassignments, *self._reports.values())
-        for query in (*running, *self._ages.queries.values(), self._compaction, *self._share_offsets.values()):
+        fetches = (*self._ages.queries.values(), *self._generations.queries.values())
+        for query in (*running, *fetches, self._compaction, *self._share_offsets.values()):
             query.close()
         self._skips.close()
         for conversation in self._all_conversations():
@@ -181,9 +184,11 @@ class Watch:
         self._leaders_of_backlogs = self._cache.of(_leaders_of_backlogs, behind, partitions)
         skips, ages = await self._read_records(metadata, partitions, behind, reports)
         groups = self._cache.of(merging.with_groups, partitions, ages, *reports)
-        await self._wait(self._ask_share_offsets(metadata, reports) + self._ask_compaction(groups))
+        visits = self._generations.ask(groups, partitions, lambda node_id: self._to(metadata.brokers[node_id]))
+        await self._wait(visits + self._ask_share_offsets(metadata, reports) + self._ask_compaction(groups))
         if self._compaction.result and any(self._compaction.result.values()):
             groups = self._cache.of(merging.with_compaction, groups, self._compaction.result)
+        groups = self._generations.added_to(groups)
         self._snapshot_at, self._fetch_limit = time.monotonic(), _FETCHES_MAX
         self._snapshot_bytes = sum(conversation.take_received_bytes() for conversation in self._all_conversations())
         responded = {report.node_id for report in reports}
@@ -223,6 +228,7 @@ class Watch:
             failures[f"the share groups' offsets on broker {node_id}"] = self._share_offsets[node_id].take_failure()
             failures[f"the transaction markers on broker {node_id}"] = self._skips.queries[node_id].take_failure()
             failures[f"the timestamps of records on broker {node_id}"] = self._ages.queries[node_id].take_failure()
+            failures[f"the groups' generations on broker {node_id}"] = self._generations.queries[node_id].take_failure()
         failures["the topics' settings"] = self._compaction.take_failure()
         if self._has_quorum():  # With ZooKeeper there is no quorum, and only the controller lists the reassignments.
             failures["the metadata quorum"] = self._quorum.failure

@@ -187,6 +187,8 @@ class Group:
     - `missing_topics`: the topics of its subscriptions and positions that do not exist, or that this client may not describe.
     - `subscribed_topics`: the sorted union of the members' subscriptions. It is None if there are no members, or if the
       subscription of one is unknown, as it is while a classic group rebalances.
+    - `unseen_generation`: for a classic group without members, the latest generation whose members came and went between two
+      snapshots of a `Watch`. It is None if no such visit is known.
     """
 
     group_id: str
@@ -198,6 +200,7 @@ class Group:
     epoch: int | None = None
     missing_topics: tuple[str, ...] = ()
     subscribed_topics: tuple[str, ...] | None = None
+    unseen_generation: int | None = None
 
     @property
     def member_count(self) -> int | None:
