@@ -24,7 +24,7 @@ RUN headers=$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))
     if [ ! -f "$headers/Python.h" ]; then packages="$packages libpython3-dev"; fi && \
     apt-get update -qq && apt-get install -y -qq --no-install-recommends $packages >/dev/null
 
-# The broker's loop over records is compiled once for all images, and again only when its files or a pin change (ADR 0163).
+# The broker's loop over records is compiled once for all images, and again only when its files or a pin change (ADR 0162).
 FROM compiler AS record-loop
 COPY --from=base /opt/venv /opt/venv
 COPY constraints.txt ./

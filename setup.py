@@ -1,6 +1,6 @@
 """Builds a user's service that has `[tool.bundle]`, uses setuptools, and has a link to this file as its setup.py.
 
-The board's own distributions do not use this file. It gives setuptools what pdm_build.py gives pdm-backend (ADR 0135).
+The board's own distributions do not use this file. It gives setuptools what pdm_build.py gives pdm-backend (ADR 0037).
 """
 
 import runpy

@@ -77,7 +77,7 @@ def measure(sizes: Sequence[int]) -> Figures:
         figures[f"{command}: growth of memory"] = after["memory, MB"] / before["memory, MB"]
         if command in WITH_CONCURRENT_WRITES:
             figures[f"{command}: writes refused"] += before["writes refused"]
-    # This would be 1 if the cost followed the deletions alone (ADR 0128).
+    # This would be 1 if the cost followed the deletions alone (ADR 0049).
     figures[f"{JOB}: growth of CPU for one deletion"] = figures[f"{JOB}: growth of CPU per post"] * sizes[1] / sizes[0]
     figures[f"{JOB}: records written, x a whole purge"] = large[JOB]["records written"] / large["purge"]["records written"]
     return figures

@@ -1,6 +1,6 @@
 # What the services' containers in docker-compose.yml have in common, above all their environment.
 # Most versions of Compose read this file again for every container that extends it, and expand every alias each time.
-# So only one entry here has the environment, and none extends another (ADR 0168).
+# So only one entry here has the environment, and none extends another (ADR 0155).
 
 services:
   # By default a log is never rotated, and the logs share the disk with all data. Both Docker and Podman have this driver.
@@ -17,7 +17,7 @@ services:
   service:
     <<: *ours
     environment:
-      # These four say who uses the board. Drills (failure experiments) are on only if it is a learner's own (ADR 0131).
+      # These four say who uses the board. Drills (failure experiments) are on only if it is a learner's own (ADR 0032).
       # Unless BOARD_CONSOLE says who reads the console, everybody does while this is a loopback address, and otherwise staff.
       BOARD_COMPOSE_ADDRESS: ${WEB_ADDRESS:-127.0.0.1}
       BOARD_MODE: ${BOARD_MODE:-}

@@ -12,7 +12,7 @@ x-ours: &ours
   pull_policy: never
   logging: *logging
 
-# Who uses the board. Drills (failure experiments) are on only if these say that it is a learner's own (ADR 0131).
+# Who uses the board. Drills (failure experiments) are on only if these say that it is a learner's own (ADR 0032).
 x-audience: &audience
   # Unless BOARD_CONSOLE says who reads the console, everybody does while this is a loopback address, and otherwise staff.
   BOARD_COMPOSE_ADDRESS: ${WEB_ADDRESS:-127.0.0.1}

@@ -1,5 +1,5 @@
 # The roles of the services' containers, for your override file to extend. docker-compose.yml does not use this file, because
-# Compose would read all of it for every container (ADR 0168). So a change here does not reach the board's own containers.
+# Compose would read all of it for every container (ADR 0155). So a change here does not reach the board's own containers.
 
 # scripts/probe.sh explains the long timeout.
 x-health: &health { interval: 3s, timeout: 65m, retries: 40, start_period: 60s }

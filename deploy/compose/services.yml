@@ -1,6 +1,6 @@
 # Written by `./board compose` from the table [tool.board] of each service's pyproject.toml. Do not edit it.
 # These are the services' containers without their ports, for your override file to extend. docker-compose.yml does not use
-# this file, because Compose would read all of it for every container (ADR 0168).
+# this file, because Compose would read all of it for every container (ADR 0155).
 
 x-conditions:
   - &healthy { condition: service_healthy }

@@ -1,4 +1,4 @@
-"""Compiles the broker's loop over records, tinykraft/log/record_walk.py, into an extension module (ADR 0163).
+"""Compiles the broker's loop over records, tinykraft/log/record_walk.py, into an extension module (ADR 0162).
 
 pdm_build.py puts the result into wheels. As a program, this file puts it into the environment of the Python that runs it.
 CC and CFLAGS choose the compiler and further options. If the loop cannot be compiled, the reason is printed, and the broker

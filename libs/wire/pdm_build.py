@@ -4,7 +4,7 @@ If we required them by name, whoever owns that name at a package index could sup
 pyproject.toml lists members by path, beside ordinary requirements. The wheel contains a copy of those members in a private
 directory, which a .pth file appends to `sys.path`, and inherits their requirements. No two distributions install the same file.
 
-Each member names this file as its hook for pdm-backend, which calls the functions `pdm_build_*` (ADR 0135). It is in libs/wire
+Each member names this file as its hook for pdm-backend, which calls the functions `pdm_build_*` (ADR 0037). It is in libs/wire
 because all members need that library, so a copy of only some directories has the hook too.
 """
 

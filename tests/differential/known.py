@@ -121,7 +121,7 @@ KNOWN = (
             "Produce *error_code: OUT_OF_ORDER_SEQUENCE_NUMBER on Kafka, NOT_ENOUGH_REPLICAS here",
         ),
         when=lambda difference: max(_sent(difference, "base_sequence"), default=0) > 0,
-        reason="A bug in Kafka (KAFKA-15591), which loses acknowledged records (ADR 0201).",
+        reason="A bug in Kafka (KAFKA-15591), which loses acknowledged records (ADR 0197).",
     ),
     Known(
         "A share group reads an [added partition](broker.md#bugs-of-apache-kafka-43) from its start.",

@@ -121,5 +121,5 @@ ALIASES = {
     "board_cli.verify.sources:SourceData": "board_cli.verify.owners:OwnerData",
     "board_cli.verify:SourceData": "board_cli.verify.owners:OwnerData",
 }
-# Released variables that may still be set, and have no effect (ADR 0148).
+# Released variables that may still be set, and have no effect (ADR 0049).
 IGNORED_VARIABLES = ("BOARD_COMMANDS_TOKEN_FILE",)

@@ -17,7 +17,7 @@ if [ $# != 0 ]; then
     exec tinykraft "$@"
 fi
 
-# Our followers use long polls while the board is idle (ADR 0060).
+# Our followers use long polls while the board is idle (ADR 0127).
 export KAFKA_REPLICA_FETCH_WAIT_MAX_MS="${KAFKA_REPLICA_FETCH_WAIT_MAX_MS:-8000}"
 export KAFKA_METADATA_MAX_IDLE_INTERVAL_MS="${KAFKA_METADATA_MAX_IDLE_INTERVAL_MS:-10000}"
 

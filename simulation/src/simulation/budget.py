@@ -8,7 +8,7 @@ loses nothing, and neither does any when every record is fsynced before it is ac
 A host may lose its whole disk (be *wiped*) under the same condition, regardless of fsyncs, and only once the previously wiped
 host is back in all its ISRs, because the quorum must also keep a copy of the committed metadata. Every other node
 that has started must also have been ready once. Until then its metadata log may be empty too, and a majority of empty logs
-cannot be told from a new cluster (ADR 0070).
+cannot be told from a new cluster (ADR 0087).
 """
 
 from collections.abc import Mapping

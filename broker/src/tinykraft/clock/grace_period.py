@@ -1,4 +1,4 @@
-"""Suspends a periodic expiry for a while after a long pause of the machine, such as a laptop's sleep (docs/adr/0136).
+"""Suspends a periodic expiry for a while after a long pause of the machine, such as a laptop's sleep (docs/adr/0012).
 
 After a month's pause everything is overdue by the wall clock, though clients had no time to rejoin their groups or to read on.
 """

@@ -2,7 +2,7 @@
 
 A feature level is a number in the metadata that enables a format or protocol for the whole cluster. Every registered broker and
 every voter must support every finalised level. A node whose release lacks a level cannot register, so a level rises only when an
-operator asks for it (docs/adr/0053). This corresponds to Kafka's ``FeatureControlManager``.
+operator asks for it (docs/adr/0009). This corresponds to Kafka's ``FeatureControlManager``.
 """
 
 import logging

@@ -2,7 +2,7 @@
 
 A node that cannot append to its metadata log never learns of a topic deletion or reassignment that would free its disk. So for
 such a write the reserve file is truncated, and afterwards grown again as far as possible. The event loop does not run in between,
-so producers never get the space (docs/adr/0111).
+so producers never get the space (docs/adr/0017).
 
 The file's content has no meaning, and it may be deleted at any time. I/O errors on it are ignored, since the logs report a failed
 disk. `log_manager` frees space while the disk is full, and `replication` moves leadership to other replicas.

@@ -1,4 +1,4 @@
-"""Chooses the form of `record_walk`: the extension module that the installation compiled from it, or else the source (ADR 0163).
+"""Chooses the form of `record_walk`: the extension module that the installation compiled from it, or else the source (ADR 0162).
 
 The extension's name contains a checksum of its sources. After an edit no module has the new name, so the edited source runs.
 TINYKRAFT_COMPILED=0 always chooses the source.

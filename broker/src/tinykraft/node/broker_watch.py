@@ -1,8 +1,7 @@
 """Keeps an idle connection to every other unfenced broker, to notice that broker's death as soon as its clients do.
 
 A broker that replicates no partition of the dead broker has no other connection to it. It would still name the dead broker as a
-leader in its Metadata responses, and the client library librdkafka would wait a second before it asks again (docs/adr/0014,
-docs/adr/0086).
+leader in its Metadata responses, and the client library librdkafka would wait a second before it asks again (docs/adr/0010).
 """
 
 from collections.abc import Callable

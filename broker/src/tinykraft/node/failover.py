@@ -2,7 +2,7 @@
 
 Fencing takes a broker out of all leaderships and ISRs. Normally that waits for its session timeout. A probe is a test connection,
 made by `failure_detector`; if it fails, the broker can be fenced early. This file chooses which nodes to probe, at which address,
-and when to trust the result (docs/adr/0010, docs/adr/0086). A broker is "reached" once a test connection to it has succeeded,
+and when to trust the result (docs/adr/0010). A broker is "reached" once a test connection to it has succeeded,
 which proves that a later failure is not just a missing route. A "silent" node neither accepted nor refused its last probe.
 """
 

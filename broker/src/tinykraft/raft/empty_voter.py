@@ -3,7 +3,7 @@
 Raft is safe because every majority includes a voter that has all committed records and rejects candidates that lack them. A voter
 whose disk was replaced has forgotten what it acknowledged, and cannot tell that from being a new voter. So until it has copied
 the committed log from a leader, it also compares a candidate with the logs of the other voters, which it learns from their Vote
-requests. Apache Kafka's static quorum has no such rule (docs/adr/0070).
+requests. Apache Kafka's static quorum has no such rule (docs/adr/0087).
 """
 
 from tinykraft.raft.messages import EpochEnd

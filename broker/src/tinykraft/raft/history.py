@@ -1,4 +1,4 @@
-"""Detects a leader whose log contradicts the metadata that this node knows to be committed (docs/adr/0070).
+"""Detects a leader whose log contradicts the metadata that this node knows to be committed (docs/adr/0087).
 
 Raft rules that out, unless voters have lost their disks or were restored from a backup. Then a leader can lack committed records,
 or have other records with the same offsets and epochs. Following it would drop topics, so the node stops instead.

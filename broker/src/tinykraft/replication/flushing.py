@@ -1,4 +1,4 @@
-"""Schedules the fsyncs that flush.messages, flush.ms and reassignments require, and reports their end (docs/adr/0040).
+"""Schedules the fsyncs that flush.messages, flush.ms and reassignments require, and reports their end (docs/adr/0004).
 
 This is group commit: a partition has at most one fsync for flush.messages in flight, which begins at the end of an event loop
 iteration and covers everything appended by then. Kafka's ``UnifiedLog.append`` instead fsyncs once for each append, on the

@@ -4,7 +4,7 @@ A round is the leader's fsync plus the followers' fetches and fsyncs. Producers 
 into two sets that alternate, and each set pays for a round. So the leader holds appends back, from its fsync and from its
 followers, until it has as many appends as there were recently concurrent Produce requests (`partition.writers`), or a time or
 size limit is reached. A lone producer that waits for each acknowledgement is not delayed, except once after the other producers
-have stopped (docs/adr/0040).
+have stopped (docs/adr/0004).
 """
 
 from collections.abc import Callable

@@ -2,7 +2,7 @@
 
 A client has one Fetch in flight to each broker, and cannot ask that broker for another partition or offset until the response. So
 a long `fetch.wait.max.ms` saves CPU time, but delays reading after a leader change, a rebalance or a seek. A leader change is a
-metadata change, and the other two append to `__consumer_offsets`, so only these events end long waits early (docs/adr/0060).
+metadata change, and the other two append to `__consumer_offsets`, so only these events end long waits early (docs/adr/0127).
 """
 
 from collections.abc import Callable

@@ -177,7 +177,7 @@ def test_replicas_of_a_fenced_broker_are_offline(node: Node) -> None:
 
 
 def test_producers_of_transactions_see_a_fenced_broker_for_one_more_session() -> None:
-    """librdkafka's transactional producer hangs if a dead coordinator vanishes from the metadata too soon (docs/adr/0014).
+    """librdkafka's transactional producer hangs if a dead coordinator vanishes from the metadata too soon (docs/adr/0010).
 
     So once the cluster uses transactions, a fenced broker stays listed for one session timeout, in responses to requests that
     look like a producer's.

@@ -1,7 +1,7 @@
 """Generates what the Compose files say about the services. deploy/compose/README.md has a map of those files.
 
 `renewed` writes the containers and volumes of docker-compose.yml between the markers BEGIN and END. `details` writes the same
-containers, without their ports, as deploy/compose/services.yml, which only users' override files extend (ADR 0168).
+containers, without their ports, as deploy/compose/services.yml, which only users' override files extend (ADR 0155).
 In the YAML templates below, a word such as @MOUNTS is a placeholder. `service.keys` is true for the one
 service, web, that has the signing keys and serves the pages.
 """
@@ -30,7 +30,7 @@ _SECRET_HOLDERS = ("authority", "brokers", "valkey", "admin")  # Besides the ser
 _HEADER = """\
 # Written by `./board compose` from the table [tool.board] of each service's pyproject.toml. Do not edit it.
 # These are the services' containers without their ports, for your override file to extend. docker-compose.yml does not use
-# this file, because Compose would read all of it for every container (ADR 0168).
+# this file, because Compose would read all of it for every container (ADR 0155).
 
 x-conditions:
   - &healthy { condition: service_healthy }

@@ -15,7 +15,7 @@ from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.deployment.secret_paths import DIRECTORY, Secrets
 from board_cli.installation import tinykraft, valkey_server
 
-FETCH_WAIT_MS = 8000  # The followers' fetch wait. With `--short-waits`, brokers shorten it after a leader change (ADR 0060).
+FETCH_WAIT_MS = 8000  # The followers' fetch wait. With `--short-waits`, brokers shorten it after a leader change (ADR 0127).
 # The interval between the no-op records of an idle controller, each of which costs every broker an fsync.
 NO_OP_INTERVAL_MS = 10_000
 # The path is relative to the data directory, in which brokers run, because KAFKA_OPTS cannot hold paths with spaces.

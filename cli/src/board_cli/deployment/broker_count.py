@@ -1,4 +1,4 @@
-"""Decides with how many brokers a board begins, and tells that number from its data directory at later starts (ADR 0146).
+"""Decides with how many brokers a board begins, and tells that number from its data directory at later starts (ADR 0060).
 
 A new club on a small server begins with one broker, and every other board with three. `./board brokers` changes the brokers
 afterwards (`membership`), but not this number, on which their ports and the names of their directories depend.

@@ -1,7 +1,7 @@
 """Decides whether a board runs in low-memory mode, in which each service is one process instead of two or three.
 
 Separate processes are the default, because a learner can then stop a relay or a consumer and watch its service go on. They leave
-too little of 1 GB for the system and a backup, so such a server gets the mode without asking (ADR 0130).
+too little of 1 GB for the system and a backup, so such a server gets the mode without asking (ADR 0060).
 """
 
 import contextlib

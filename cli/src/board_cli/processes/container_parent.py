@@ -1,7 +1,7 @@
 """The first process of a container under Docker Compose. It runs one child, which drills (failure experiments) may interrupt.
 
 Usage: `python3 container_parent.py [--on-demand] COMMAND...`. It imports only the standard library, because the broker's image
-has nothing else of the board. Where drills are off (`drills_are_on`), it replaces itself with the command (ADR 0131).
+has nothing else of the board. Where drills are off (`drills_are_on`), it replaces itself with the command (ADR 0032).
 
 Docker must see the container as if the child were its first process. So SIGTERM and SIGINT are passed on, and when the child
 exits, this process exits with the same status. Only a child that a drill has ended is started again.

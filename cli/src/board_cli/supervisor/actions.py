@@ -1,4 +1,4 @@
-"""The routes of the control port behind the console's actions, and the timer that ends each action (ADR 0177).
+"""The routes of the control port behind the console's actions, and the timer that ends each action (ADR 0032).
 
 `POST /actions/start` and `POST /actions/end` take `{"kind": ..., "group": ...}`, and are idempotent. At most one action of each
 kind runs for a group. Actions run beside each other, but not beside a drill (failure experiment), whose result they would spoil.

@@ -2,7 +2,7 @@
 
 It serves the control port through which web starts a drill (failure experiment), and removes a broker that an interrupted drill
 has left. It also writes down which drills this board offers, so that `board drill` need not trust the variables of its shell.
-Where drills are off, it offers none and only sleeps (ADR 0131).
+Where drills are off, it offers none and only sleeps (ADR 0032).
 """
 
 import contextlib

@@ -1,4 +1,4 @@
-"""Decides whom a mention means: the member who had the name when the mention was typed (ADR 0192).
+"""Decides whom a mention means: the member who had the name when the mention was typed (ADR 0101).
 
 The notification service and the pages each load a `NameHistory` from their own database, and both apply these rules to it.
 A "word" is what follows an `@`, as `mentions.words_in` returns it. It may run on past the name.

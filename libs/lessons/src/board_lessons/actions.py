@@ -1,4 +1,4 @@
-"""The actions that a learner starts from the console, and the file in which the control port lists them (ADR 0177).
+"""The actions that a learner starts from the console, and the file in which the control port lists them (ADR 0032).
 
 The file describes running processes only, and each start of the control port replaces it.
 """

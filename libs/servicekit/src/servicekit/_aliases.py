@@ -158,5 +158,5 @@ ALIASES = {
     "servicekit.consuming.apps:make_topic_watch": "servicekit.projections.apps:make_topic_watch",
     "servicekit.consuming.apps:clear_generations": "servicekit.projections.apps:clear_generations",
 }
-# Released variables that may still be set, and have no effect (ADR 0148).
+# Released variables that may still be set, and have no effect (ADR 0049).
 IGNORED_VARIABLES = ("BOARD_COMMANDS_TOKEN_FILE",)

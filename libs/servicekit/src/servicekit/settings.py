@@ -123,7 +123,7 @@ INBOX_NEEDS_ALL_TOPICS = True
 # The outbox keeps each key in its partition by a recorded history of partition counts. It refuses a topic with more partitions
 # than recorded: only the board's setup adds partitions, so that history must have been lost.
 OUTBOX_NEEDS_PARTITION_HISTORY = True
-# Under Compose our own brokers run with `--short-waits`, so a long wait delays nothing (ADR 0060).
+# Under Compose our own brokers run with `--short-waits`, so a long wait delays nothing (ADR 0127).
 _FETCH_WAIT_MS = 4000 if environment.text("BOARD_COMPOSE_BROKER_IMAGE", "none") == "board/broker" else 500
 KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", _FETCH_WAIT_MS, smallest=1, largest=30_000)
 KAFKA_COMMIT_INTERVAL_MS = environment.whole_number("BOARD_COMMIT_INTERVAL_MS", 2000, smallest=1, largest=10_000)

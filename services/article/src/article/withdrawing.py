@@ -1,4 +1,4 @@
-"""The rule that an author's deletion of an article keeps the comments of other people (ADR 0143).
+"""The rule that an author's deletion of an article keeps the comments of other people (ADR 0189).
 
 The pages always ask for it. The site's setting `keeps_comments` applies it to the other routes that delete articles (ADR 0189).
 `authorization` is the caller's Authorization header, with which the comment service is asked.

@@ -3,7 +3,7 @@
 Comments of deleted, hidden (by staff) and private (board closed to the caller) articles are closed, and only staff write below a
 locked article. The article service is asked on every request, so a change applies at once. The read-view service, which keeps
 copies of articles, says whether an unknown article was deleted or never existed, and stands in while the article service is
-down. When neither responds, comments stay open, unless this process has cached the article as closed (ADR 0045). A reader whose
+down. When neither responds, comments stay open, unless this process has cached the article as closed (ADR 0099). A reader whose
 `scope` (the boards that they may read) lacks any board gets no such fallback (ADR 0099).
 """
 

@@ -1,4 +1,4 @@
-"""Fan-out: notifies the followers of a thread or a board, or all members when staff announce a post (a notice). See ADR 0100.
+"""Fan-out: notifies the followers of a thread or a board, or all members when staff announce a post (a notice). See ADR 0058.
 
 The Kafka consumer only stores a `Broadcast` row. A background thread turns it into notifications in short transactions, and
 serves the broadcasts in turn, so that a large one delays neither events nor other broadcasts. Each transaction also advances the

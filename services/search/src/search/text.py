@@ -3,7 +3,7 @@
 Korean spacing varies, so a run of syllables is read without its spaces. Its terms are its first syllable, its bigrams, and then
 its last syllable: `정기 모임` is `정 정기 기모 모임 임`. Chinese, Japanese and Thai are read the same way. Other words are one
 term each, and so is a symbol: `C++` is `c + +`. After a text's terms come its variants: extra terms for Korean words of up to
-three syllables, for abbreviations, and for numbers without their separators (ADR 0103).
+three syllables, for abbreviations, and for numbers without their separators (ADR 0057).
 The texts must be plain ones; `markdown` removes the syntax of a post first.
 
 A change of the terms needs a new format version (`tables.SHAPE`), because SQLite removes a text by the terms it was added with.

@@ -1,4 +1,4 @@
-"""Makes a consumer's Fetch as demanding as Apache Kafka's, for brokers with `request.strict.enable` (docs/adr/0165).
+"""Makes a consumer's Fetch as demanding as Apache Kafka's, for brokers with `request.strict.enable` (docs/adr/0028).
 
 The records end at the size limit, even within a batch. The aborted transactions reach beyond those records, and only the bytes
 within a partition's limit end a wait. Clients have had bugs in these cases, which a test broker must not hide.

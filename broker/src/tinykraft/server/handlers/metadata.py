@@ -32,7 +32,7 @@ log = logging.getLogger("tinykraft.server")
 IDS_SINCE = 12  # from this version on, requests may name topics by id
 CREATE_VERSION = 7  # the version of the CreateTopics request with which topics are created automatically
 CREATE_TIMEOUT_MS = 30_000
-# How long a response waits in a cluster of several nodes, so that this node first notices lost connections (docs/adr/0014).
+# How long a response waits in a cluster of several nodes, so that this node first notices lost connections (docs/adr/0010).
 RESPONSE_DELAY_MS = 3
 # The most topics that are created automatically at the same time. Further ones wait for the client's next request.
 CREATING_MAX = 1000

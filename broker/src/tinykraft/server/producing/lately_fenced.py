@@ -1,4 +1,4 @@
-"""Tracks the brokers fenced less than a session timeout ago, which Metadata still lists for producers (docs/adr/0014).
+"""Tracks the brokers fenced less than a session timeout ago, which Metadata still lists for producers (docs/adr/0010).
 
 The controller fences a broker that it considers dead. librdkafka caches a group's coordinator for `send_offsets_to_transaction`.
 It looks for another one when it cannot connect, but waits forever if that broker disappears from the metadata first. Kafka lists

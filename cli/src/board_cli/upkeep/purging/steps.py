@@ -34,7 +34,7 @@ DEAD_LETTERS_MAX = 100_000
 class Purge:
     """One purge. If a step fails, `run` raises CliError, or the KafkaException or OSError of the store concerned.
 
-    With `is_selective` it skips the partitions in which nothing was deleted or edited (ADR 0128). That is safe only after a purge
+    With `is_selective` it skips the partitions in which nothing was deleted or edited (ADR 0049). That is safe only after a purge
     that has left nothing to erase, because a cut also removes the events that tell of deletions.
     """
 

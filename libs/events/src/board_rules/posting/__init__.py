@@ -1,1 +1,1 @@
-"""Limits on how much a member posts, for the services that store what people write (ADR 0051). Needs `servicekit.ids`."""
+"""Limits on how much a member posts, for the services that store what people write (ADR 0020). Needs `servicekit.ids`."""

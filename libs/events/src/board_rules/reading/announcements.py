@@ -3,7 +3,7 @@
 The article service announces. Other processes cache the policy for a few seconds (see `lease`), and refresh it at once after an
 announcement. While the article service is down, the announcement "public" also keeps the site readable. An outdated "public"
 would expose private posts, so it is trusted only on the Valkey process that stored it, and only if that has had no replica since.
-So it is not trusted after a restart, a restore or a failover, nor on a primary that was replaced (ADR 0113).
+So it is not trusted after a restart, a restore or a failover, nor on a primary that was replaced (ADR 0099).
 """
 
 import logging

@@ -45,7 +45,7 @@ class OffsetCommits:
         """Have the next `commit` send these partitions without waiting for the interval.
 
         Call it after a seek too, even if the position is unchanged: a seek waits for the pending Fetch, and a commit makes our
-        broker end that Fetch (ADR 0060).
+        broker end that Fetch (ADR 0127).
         """
         self._uncommitted.update(partitions)
         self._commit_at = 0.0

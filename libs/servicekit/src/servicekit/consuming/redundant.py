@@ -1,4 +1,4 @@
-"""Lets a consumer skip records that only repeat what it has already applied (ADR 0095).
+"""Lets a consumer skip records that only repeat what it has already applied (ADR 0049).
 
 A purge erases deleted data by republishing the current state and then deleting the older part of the log. A republished record
 that changes nothing has the header `redundant-from`, with the partition's log start offset at that time. As long as the partition

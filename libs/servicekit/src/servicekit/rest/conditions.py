@@ -1,4 +1,4 @@
-"""Evaluates the conditions of every write (RFC 9110, 13), so that no view can ignore one by omission (ADR 0209).
+"""Evaluates the conditions of every write (RFC 9110, 13), so that no view can ignore one by omission (ADR 0189).
 
 The middleware reads the target with a GET of its own, with the caller's rights, and refuses the write if a condition is false.
 That is not atomic. So a view that guards against lost updates declares `etags.IF_MATCH`, and evaluates that header itself under

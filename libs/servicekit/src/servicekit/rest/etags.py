@@ -5,7 +5,7 @@ right. `If-Match` compares the first. So an edit does not fail because a count h
 accepts the ETag of a read model, whose response has other fields (ADR 0189).
 
 A proxy that compresses a response changes its ETag: nginx puts `W/` before it, and Caddy appends the encoding. Both still name
-the same version, so conditions on writes ignore these marks (ADR 0209).
+the same version, so conditions on writes ignore these marks (ADR 0189).
 """
 
 import hashlib

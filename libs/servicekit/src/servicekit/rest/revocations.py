@@ -1,4 +1,4 @@
-"""The list of revoked tokens, which the web service writes to Valkey and every service caches in memory (ADR 0051).
+"""The list of revoked tokens, which the web service writes to Valkey and every service caches in memory (ADR 0020).
 
 A token carries its account's generation, a number that grows whenever the account's tokens are revoked. The list has the lowest
 generation that is still valid for each such account. No request waits for Valkey: while it is down or has no list, the cached

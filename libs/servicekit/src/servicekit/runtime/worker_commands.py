@@ -1,6 +1,6 @@
 """Kept only for released programs, which ask a worker to run a step of a purge with `POST /commands/NAME`.
 
-A worker declines, because there the step could outlive the purge's lock (ADR 0148). The caller then starts a process for it.
+A worker declines, because there the step could outlive the purge's lock (ADR 0049). The caller then starts a process for it.
 """
 
 from http import HTTPStatus

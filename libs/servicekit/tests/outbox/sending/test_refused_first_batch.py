@@ -1,4 +1,4 @@
-"""A real producer's first batch is refused and its second is stored, so librdkafka reports the first as delivered (ADR 0201).
+"""A real producer's first batch is refused and its second is stored, so librdkafka reports the first as delivered (ADR 0197).
 
 A proxy refuses the batch, because our broker protects a producer from its own refusals, and Apache Kafka does not.
 Each row's value is its number.

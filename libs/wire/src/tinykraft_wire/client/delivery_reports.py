@@ -1,4 +1,4 @@
-"""Decides whether a delivery report of confluent-kafka proves that its record is stored (docs/adr/0201).
+"""Decides whether a delivery report of confluent-kafka proves that its record is stored (docs/adr/0197).
 
 When a batch of an idempotent producer succeeds, librdkafka reports all earlier batches of that partition as delivered too,
 without offsets. It assumes that the broker has checked their sequence numbers. But Apache Kafka accepts any number from a

@@ -1,4 +1,4 @@
-"""Keeps the name that an account had before a change, so that nobody else can pose as its owner (ADR 0184).
+"""Keeps the name that an account had before a change, so that nobody else can pose as its owner (ADR 0101).
 
 While a former name is reserved, it still leads to the profile and works for logging in. A member whom staff renamed may know no
 other name, so theirs works for logging in until they have dismissed the notice, even after the reservation.

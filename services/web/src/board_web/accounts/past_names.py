@@ -1,4 +1,4 @@
-"""Records who had which name and when, so that a mention keeps its member (ADR 0192).
+"""Records who had which name and when, so that a mention keeps its member (ADR 0101).
 
 `former_names` reserves a readable name for a month. A past name is only a hash, and lasts as long as the account.
 """

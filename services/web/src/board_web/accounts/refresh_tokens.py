@@ -3,7 +3,7 @@
 A refresh token is valid only for the account's token generation in which it was issued. So whatever revokes the access tokens
 (see `revoking`) also ends it: a new password, a suspension, a change of the second factor, or the loss of staff rights.
 
-A token is either fixed, or rotates (ADR 0209): using it returns its successor, and using it again later ends the log-in, because
+A token is either fixed, or rotates (ADR 0191): using it returns its successor, and using it again later ends the log-in, because
 two parties must have it then (RFC 9700). Either kind takes one row for each log-in.
 """
 

@@ -1,4 +1,4 @@
-"""Changes an account's name, for its owner or for staff (ADR 0184). Texts, sessions and tokens go by the id, and stay valid."""
+"""Changes an account's name, for its owner or for staff (ADR 0101). Texts, sessions and tokens go by the id, and stay valid."""
 
 from datetime import datetime, timedelta
 

@@ -1,4 +1,4 @@
-"""Revokes a user's tokens: it stores the revocation, and publishes the list in Valkey for all services (ADR 0051).
+"""Revokes a user's tokens: it stores the revocation, and publishes the list in Valkey for all services (ADR 0020).
 
 Every token carries its user's generation, a counter. A revocation increments it, which invalidates all tokens with a lower one.
 The database is the source of truth. The list is written ("announced") after each revocation, and the background worker rewrites

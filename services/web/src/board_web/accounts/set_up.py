@@ -1,4 +1,4 @@
-"""The one-time set-up link that creates a board's first staff account (ADR 0124).
+"""The one-time set-up link that creates a board's first staff account (ADR 0046).
 
 Invariant: the single `SetUp` row (key `only=1`) is deleted as soon as a user with a password is staff, so no link works later.
 """

@@ -1,6 +1,6 @@
 """One keep-alive connection to a service. It lives in the event loop, and httptools parses its responses.
 
-With urllib3 in a thread, forwarding a request takes about as much CPU time as answering it (ADR 0180).
+With urllib3 in a thread, forwarding a request takes about as much CPU time as answering it (ADR 0159).
 """
 
 import asyncio

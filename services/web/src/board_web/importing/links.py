@@ -1,4 +1,4 @@
-"""Points the links between exported texts at their imported copies (ADR 0182).
+"""Points the links between exported texts at their imported copies (ADR 0152).
 
 An export calls its texts `post-ID` and `comment-ID`. A link is recognized by that id on any host, because the old site may have
 had several. Only the address changes, so a link tells no more about a private post than it did before.

@@ -1,4 +1,4 @@
-"""The views of the console's actions, with which a learner tries things on their own board (ADR 0177).
+"""The views of the console's actions, with which a learner tries things on their own board (ADR 0032).
 
 Whoever may start a drill may stop a worker, add a consumer and start traffic. Changing a group, rebuilding and sending a record
 need staff. Where `control.action_status` is None, as on a club's board, none of these pages exists.

@@ -105,7 +105,7 @@ class MailBatch(TaskRow):
 
 
 class SentMail(models.Model):
-    """Written just before the server gets a mail's text, so that no retry sends it again. A refusal deletes it (ADR 0139)."""
+    """Written just before the server gets a mail's text, so that no retry sends it again. A refusal deletes it (ADR 0115)."""
 
     key = models.CharField(max_length=64, primary_key=True)  # From `mailer.key_of`.
     waits_until = models.DateTimeField(db_index=True)  # When the wait for the server's reply ends, or has ended.

@@ -1,4 +1,4 @@
-"""The Celery task that mails due notifications in batches (ADR 0100).
+"""The Celery task that mails due notifications in batches (ADR 0058).
 
 A queued notification is a `MailItem`, identified by its `cause`: the key of the event behind it. A member's `Subscription` asks
 for mail at once or for a daily digest. Bulk mail (digests, events with many recipients) and personal mail have separate batches.

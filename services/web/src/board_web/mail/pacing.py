@@ -1,4 +1,4 @@
-"""Decides when bulk mail has to wait: during a pause after the server's refusals, and while the daily budget is spent (ADR 0151).
+"""Decides when bulk mail has to wait: during a pause after the server's refusals, and while the daily budget is spent (ADR 0115).
 
 Bulk mail is invitations, digests, and notifications with many recipients. Nothing here delays other mail, such as a password
 reset. The state is in the database, so it outlasts a restart and holds for all workers.

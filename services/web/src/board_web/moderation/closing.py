@@ -1,4 +1,4 @@
-"""Closes the reports that staff have settled through the REST API, by reading the services' moderation logs (ADR 0143)."""
+"""Closes the reports that staff have settled through the REST API, by reading the services' moderation logs (ADR 0079)."""
 
 import threading
 from contextlib import suppress

@@ -22,7 +22,7 @@ class _WithoutThumbnails(models.Manager["Picture"]):
 
 
 class Picture(models.Model):
-    """A picture, or an attachment (ADR 0102). Its files are stored before the row, and deleted after it."""
+    """A picture, or an attachment (ADR 0059). Its files are stored before the row, and deleted after it."""
 
     id = models.CharField(primary_key=True, max_length=ID_LENGTH)
     owner = models.ForeignKey(settings.AUTH_USER_MODEL, models.CASCADE, related_name="+")

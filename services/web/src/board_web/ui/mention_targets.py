@@ -1,4 +1,4 @@
-"""Finds the members whom the mentions in a page's texts mean, with at most one query and one request (ADR 0192).
+"""Finds the members whom the mentions in a page's texts mean, with at most one query and one request (ADR 0101).
 
 A text's own times nearly always tell. They do not if a mentioned name has changed hands between the writing and the last edit.
 Only then is the notification service asked, which has seen every edit and knows when each mention was typed.

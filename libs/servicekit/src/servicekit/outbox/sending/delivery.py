@@ -1,7 +1,7 @@
 """Produces one batch of outbox rows to Kafka, and keeps the order of each key while different keys are in flight together.
 
 A row is produced only after Kafka has acknowledged the previous row of its topic and key, so it cannot overtake a failed one.
-Only a delivery report with an offset is an acknowledgement (ADR 0201).
+Only a delivery report with an offset is an acknowledgement (ADR 0197).
 """
 
 import logging

@@ -1,4 +1,4 @@
-"""Uvicorn's HTTP/1.1 protocol, with a timeout and a size limit in every state of a connection. ADR 0185 has the table.
+"""Uvicorn's HTTP/1.1 protocol, with a timeout and a size limit in every state of a connection. ADR 0180 has the table.
 
 The application limits the body that it reads. All else is limited here: the head (request line and headers), chunk extensions,
 trailers, a body that comes after its response, pipelined requests, and a response that the client does not read.

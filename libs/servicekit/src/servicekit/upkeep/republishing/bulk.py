@@ -1,6 +1,6 @@
 """A fast path for republishing a database: events that only repeat the log go straight to Kafka, and consumers skip them.
 
-To erase deleted data, a purge publishes every row again as events, and then deletes the older log (ADR 0095). A redundant event
+To erase deleted data, a purge publishes every row again as events, and then deletes the older log (ADR 0049). A redundant event
 repeats what consumers have applied, and needs no outbox: if it is lost, the republish is unfinished, and the old log is kept.
 Each key keeps its order, because an event is sent while its row is locked, and only if none of its key waits in the outbox.
 """
