@@ -28,9 +28,7 @@ def trend_of(track: Track) -> Finding:
         return Status.CAUGHT_UP, None
     if rates.consumed > rates.produced:
         return Status.CATCHING_UP, None
-    # Two rare commits may each fall into a burst. What they leave is then little compared with what was read between them.
-    is_small = last.lag < (last.committed - first.committed) / 3
-    if is_trailing or is_small or last.at_ms - first.at_ms < WINDOW_MS:
+    if is_trailing or last.at_ms - first.at_ms < WINDOW_MS:
         return Status.UNKNOWN, Cause.MEASURING
     return Status.FALLING_BEHIND, None
 
