@@ -78,8 +78,11 @@ class Progress:
     @property
     def is_undecided(self) -> bool:
         """Whether the evidence shows neither trouble nor that the group is well."""
+        if self.is_in_trouble:
+            return False
         is_between_restarts = self.status == Status.NO_MEMBERS and self.restarts > 0
-        return (self.status in (Status.UNKNOWN, Status.REBALANCING) or is_between_restarts) and not self.is_in_trouble
+        awaits_more_commits = self.cause == Cause.OFFSETS_MOVED and bool(self.lag)
+        return self.status in (Status.UNKNOWN, Status.REBALANCING) or is_between_restarts or awaits_more_commits
 
     @property
     def rank(self) -> int:

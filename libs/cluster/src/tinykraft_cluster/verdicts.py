@@ -70,7 +70,8 @@ def severity_of(status: Status, cause: Cause | None = None) -> int:
 
 def is_trouble(status: Status, cause: Cause | None, lag: int | None) -> bool:
     """Return whether somebody should look. It is harmless that nobody reads a topic in which nothing waits for the group."""
-    if cause == Cause.UNSUBSCRIBED:
+    # Offsets that have just moved may be the first commits of a consumer that uses `assign()`. If no more follow, the cause ends.
+    if cause in (Cause.UNSUBSCRIBED, Cause.OFFSETS_MOVED):
         return False
     is_unused = status == Status.NO_MEMBERS and not lag
     return severity_of(Status.CAUGHT_UP if is_unused else status, cause) >= _RANKS[Cause.NO_RESPONSE]

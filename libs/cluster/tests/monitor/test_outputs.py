@@ -14,7 +14,7 @@ from tinykraft_cluster.monitor.polls import Poll, WatchedGroup
 from tinykraft_cluster.monitor.request import Request
 from tinykraft_cluster.monitor.selection import BadPattern, GroupFilter, joined
 from tinykraft_cluster.progress import Progress
-from tinykraft_cluster.values import Group, Position
+from tinykraft_cluster.values import Denial, Group, Position
 from tinykraft_cluster.verdicts import Cause, Status, Verdict
 
 ODD_NAME = '"} 1\n\x1b[2J\\ 주문'
@@ -91,6 +91,9 @@ def test_stale_poll_is_served_as_an_outage(monkeypatch: pytest.MonkeyPatch) -> N
         (Poll([STUCK, UNDECIDED], False), ExitStatus.TROUBLE, "1 of 2 groups is in trouble"),
         (Poll([UNDECIDED], False, failures=("It timed out.",)), ExitStatus.CANNOT_ASK, "It timed out."),
         (Poll([], False, error="no broker answers"), ExitStatus.CANNOT_ASK, "no broker answers"),
+        (Poll([HEALTHY], True, denied=(Denial("Describe", "group", "g"),)), ExitStatus.CANNOT_ASK, "lacks Describe on group g"),
+        (Poll([HEALTHY], True, denied=(Denial("Read", "topic", "orders"),)), ExitStatus.HEALTHY, "1 of 1 group is healthy"),
+        (Poll([watched("assigned", Status.NO_MEMBERS, Cause.OFFSETS_MOVED)], True), ExitStatus.UNDECIDED, "is undecided"),
         (Poll([], True), ExitStatus.UNDECIDED, "the cluster has no group"),
         (Poll([], True, filtered_out=("other",)), ExitStatus.UNDECIDED, "leave out every group"),
     ],

@@ -5,7 +5,7 @@ Only the last poll is judged. Its statuses already rest on all earlier ones, and
 
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from tinykraft_cluster.monitor import notices, tables
 from tinykraft_cluster.monitor.errors import ExitStatus
@@ -14,6 +14,7 @@ from tinykraft_cluster.monitor.polling import Polls
 from tinykraft_cluster.monitor.polls import Poll, WatchedGroup, worst_first
 from tinykraft_cluster.monitor.request import Request
 from tinykraft_cluster.monitor.selection import unmatched
+from tinykraft_cluster.values import Denial
 
 
 @dataclass(frozen=True)
@@ -55,11 +56,19 @@ def judge(poll: Poll, request: Request) -> Result:
         return Result(ExitStatus.TROUBLE, f"{after}, {_count(in_trouble, poll)} in trouble", poll)
     if not has_every_group:
         return Result(ExitStatus.CANNOT_ASK, "; ".join(notices.failed_queries(poll)), poll)
+    if denied := _denied_groups(poll, request):
+        return Result(ExitStatus.CANNOT_ASK, "; ".join(notices.missing_permissions(replace(poll, denied=denied))), poll)
     if absence := _absence(poll, request):
         return Result(ExitStatus.UNDECIDED, absence, poll)
     if undecided:
-        return Result(ExitStatus.UNDECIDED, f"{after}, {_count(undecided, poll)} undecided; try a larger --seconds", poll)
+        advice = "try a larger --seconds, or --ignore a group whose offsets cannot tell"
+        return Result(ExitStatus.UNDECIDED, f"{after}, {_count(undecided, poll)} undecided; {advice}", poll)
     return Result(ExitStatus.HEALTHY, f"{after}, {_count(poll.groups, poll)} healthy", poll)
+
+
+def _denied_groups(poll: Poll, request: Request) -> tuple[Denial, ...]:
+    """Return the denials of the wanted groups that the cluster lists, but does not describe to this user."""
+    return tuple(denial for denial in poll.denied if denial.resource == "group" and request.group_filter.accepts(denial.name))
 
 
 def _absence(poll: Poll, request: Request) -> str:
