@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from typing import Generic, TypeVar, cast
 
-from tinykraft_wire.client.partitioner import partition_for_coordinator
 from tinykraft_wire.protocol.codec import MalformedMessage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.types import partition_for_coordinator
 from tinykraft_wire.record.batch import NO_PRODUCER_ID, BatchHeader, Buffer
 from tinykraft_wire.record.builder import ControlType, control_type
 from tinykraft_wire.record.records import Record, iter_records

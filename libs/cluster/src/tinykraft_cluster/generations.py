@@ -13,8 +13,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
-from tinykraft_wire.client.partitioner import partition_for_coordinator
 from tinykraft_wire.protocol.messages.fetch import PartitionData
+from tinykraft_wire.protocol.types import partition_for_coordinator
 from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 

@@ -1,4 +1,4 @@
-"""The field types with which Kafka's protocol messages are declared, version ranges, and Kafka's text form of UUIDs.
+"""The field types with which Kafka's protocol messages are declared, version ranges, and two conversions that follow Java.
 
 In a declaration such as ``name: str = string("0-12", ignorable=True)``, the first argument is the range of versions that have the
 field (all by default). ``nullable`` is the range in which it may be null, and ``tag`` its number among the tagged fields. An
@@ -16,6 +16,17 @@ Records = Buffer | Sequence[Buffer | Sized]
 UUID = uuid.UUID
 ZERO_UUID = uuid.UUID(int=0)
 VERSION_MAX = 32767  # The upper end of an open range such as "9+".
+
+
+def partition_for_coordinator(key: str, partition_count: int) -> int:
+    """Return the partition of an internal topic that stores a group id or transactional id, by Java's string hash."""
+    encoded = key.encode("utf-16-be", "surrogatepass")
+    hashed = 0
+    for high, low in zip(encoded[::2], encoded[1::2], strict=True):
+        hashed = (hashed * 31 + (high << 8 | low)) & 0xFFFFFFFF
+    signed = hashed - 2**32 if hashed >= 2**31 else hashed
+    # -2**31 has no absolute value in a Java int, so Kafka's ``Utils.abs`` returns 0 for it.
+    return 0 if signed == -(2**31) else abs(signed) % partition_count
 
 
 def uuid_to_base64(value: uuid.UUID) -> str:
