@@ -255,7 +255,8 @@ def test_records_that_were_deleted_unread_are_no_gap(shop, running, monkeypatch,
     monkeypatch.setattr(runner, "read", read)
     with running(consumer):
         shop.wait_for_position(6)
-        assert f"deleted before they were read: 2 of {shop.topic}-0" in consumer.problem()
+        # The consumer reports its state after the turn that has stored the position.
+        wait_until(lambda: f"deleted before they were read: 2 of {shop.topic}-0" in (consumer.problem() or ""), "the report")
     assert shop.handled == [0, 1, 4, 5]
 
 
