@@ -22,7 +22,7 @@ groups:
             {{- $troubles := printf "tinykraft_group_status_info%s and ignoring (status, cause, description) tinykraft_group_in_trouble%s == 1" $group $group -}}
             The consumer group {{ $labels.group }} is in trouble.
             {{- range printf "topk(1, count_over_time((%s)[2m:5s]))" $troubles | query }} {{ .Labels.description }}.{{ end }}
-          description: "`tinykraft-monitor groups --watch` and the monitor's page /groups name the partition and the record."
+          description: "The monitor's page /groups names the partition and the record, in this group's `progress.summary`."
       - alert: ConsumerGroupsUnknown
         expr: tinykraft_cluster_up == 0
         for: 2m
@@ -41,6 +41,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has no series for {{ $value }} groups. Choose fewer with --include or --ignore."
+      - alert: ConsumerGroupsAbsent
+        expr: tinykraft_groups_complete == 1 unless on (job, instance) tinykraft_group_in_trouble
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} watches no group. Check its --include and --ignore, and its permission to describe groups."
       - alert: ConsumerGroupMonitorDown
         # The first part finds one of several monitors in a scrape job of any name, and the second one that was never scraped.
         expr: (up == 0 and on (job, instance) last_over_time(tinykraft_cluster_up[1d])) or on () absent(tinykraft_cluster_up)

@@ -25,7 +25,7 @@ tests:
           - exp_labels: &billing { cluster_id: c, group: billing, severity: critical }
             exp_annotations:
               summary: "The consumer group billing is in trouble. Stuck: blocked at a record."
-              description: &description "`tinykraft-monitor groups --watch` and the monitor's page /groups name the partition and the record."
+              description: &description "The monitor's page /groups names the partition and the record, in this group's `progress.summary`."
       - eval_time: 16m
         alertname: ConsumerGroupInTrouble
         exp_alerts:
@@ -114,3 +114,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations: { summary: "Prometheus cannot scrape any monitor, so its groups are not watched. Start it." }
+
+  - name: a monitor whose patterns match no group is reported
+    interval: 1m
+    input_series:
+      - { series: 'tinykraft_groups_complete{job="groups", instance="misspelt"}', values: 1x20 }
+      - { series: 'tinykraft_groups_complete{job="groups", instance="right"}', values: 1x20 }
+      - { series: 'tinykraft_group_in_trouble{job="groups", instance="right", group="billing"}', values: 0x20 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="ConsumerGroupsAbsent", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="misspelt"}', value: 1 }]
