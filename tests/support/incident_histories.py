@@ -23,7 +23,7 @@ NEVER = float("inf")
 # The status and the cause that each incident should get. None stands for any.
 INCIDENTS = {
     "hung rebalance": (Status.STUCK, Cause.REBALANCE_STALLED),
-    "max.poll.interval.ms loop": (Status.STUCK, Cause.CRASH_LOOP),
+    "max.poll.interval.ms loop": (None, Cause.CRASH_LOOP),
     "crash loop": (Status.STUCK, Cause.CRASH_LOOP),
     "loss to retention": (None, Cause.RECORDS_DELETED),
     "replay": (None, Cause.REPLAY),

@@ -60,6 +60,14 @@ def test_rebalance_that_outlasts_a_session_timeout_is_stuck():
     assert "has not ended for at least 2 min, and the record at t-0, offset 600 waits" in plain_text(group_at(199), found[199])
 
 
+def test_member_that_keeps_rejoining_a_hung_rebalance_is_no_crash_loop():
+    def group_at(second):
+        members = ("m", f"n{second // 45}") if second > 62 else ("m",)
+        return group_of(blocked(second), members=members, state="PreparingRebalance" * (second > 62))
+
+    assert findings(history(400, group_at)[130:]) == {(Status.STUCK, Cause.REBALANCE_STALLED)}
+
+
 def test_rebalance_does_not_clear_a_block():
     found = history(130, lambda second: group_of(blocked(second), state="PreparingRebalance" * (100 < second < 120)))
     assert findings(found[80:]) == {(Status.STUCK, Cause.BLOCKED)}
@@ -78,9 +86,28 @@ def test_crash_loop_is_stuck_also_while_it_has_no_members(pause):
     assert not found[-1].is_abandoned
 
 
+def test_consumers_that_each_get_a_little_further_fall_behind_in_a_crash_loop():
+    def group_at(second):
+        member = f"m{second // 20}"
+        committed = second // 20 * 30
+        return group_of(at(committed, 10 * second, member=member, seconds_behind=second - committed / 10), members=(member,))
+
+    found = history(300, group_at)
+    assert findings(found[120:]) == {(Status.FALLING_BEHIND, Cause.CRASH_LOOP)}
+    assert "at a record after t-0, offset 420" in plain_text(group_at(299), found[299])
+
+
 def test_epoch_shows_members_that_no_poll_has_seen():
     found = history(150, lambda second: group_of(at(7, 90), members=(), epoch=second // 10 * 2))
     assert findings(found[65:]) == {(Status.STUCK, Cause.CRASH_LOOP)}
+
+
+def test_short_job_is_no_crash_loop_although_its_generation_is_seen_after_its_commit():
+    def group_at(second):
+        committed = second // 120 * 120
+        return group_of(at(committed, second + 5), members=(), unseen_generation=(second - 1) // 120 * 2 + 1)
+
+    assert Cause.CRASH_LOOP not in {progress.cause for progress in history(800, group_at)}
 
 
 def test_commits_in_another_partition_show_members_that_no_poll_has_seen():

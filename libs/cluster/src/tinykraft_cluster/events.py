@@ -22,12 +22,14 @@ class Membership(NamedTuple):
     - `fingerprint`: changes with their ids. It covers the epoch or generation, which also shows a visit between two polls.
     - `seen_at_ms`: when the group last had a member, or None if that was not within `MEMORY_MS`.
     - `rebalancing_since_ms`: when the present rebalance was first seen, or None if there is none.
+    - `has_generation`: whether the fingerprint covers a classic group's generation.
     """
 
     size: int | None = None
     fingerprint: int = 0
     seen_at_ms: int | None = None
     rebalancing_since_ms: int | None = None
+    has_generation: bool = False
 
     def growth_since(self, before: "Membership") -> int | None:
         """Return by how many members the group has grown, which is 0 if some were replaced. Return None without a change."""
@@ -84,7 +86,8 @@ def membership_of(group: Group, at_ms: int) -> Membership:
     identity = repr((group.epoch, group.unseen_generation, sorted(member.member_id for member in group.members)))
     seen_at_ms = None if group.member_count == 0 else at_ms
     rebalancing_since_ms = at_ms if group.state in REBALANCING_STATES else None
-    return Membership(group.member_count, zlib.crc32(identity.encode()), seen_at_ms, rebalancing_since_ms)
+    has_generation = group.unseen_generation is not None
+    return Membership(group.member_count, zlib.crc32(identity.encode()), seen_at_ms, rebalancing_since_ms, has_generation)
 
 
 def with_change(churn: Churn | None, at_ms: int, growth: int) -> Churn:

@@ -72,6 +72,7 @@ class Track(NamedTuple):
     - `churn`: how members have come and gone while this offset has waited.
     - `rewinds`, `losses`: the recent jumps of the offset, back and over deleted records.
     - `delays`: a few ages of records at their commits.
+    - `interrupted_commits`: the number of commits in a row before each of which the members have changed.
     """
 
     at_ms: int
@@ -91,6 +92,7 @@ class Track(NamedTuple):
     rewinds: Jumps | None = None
     losses: Jumps | None = None
     delays: tuple[Delay, ...] = ()
+    interrupted_commits: int = 0
 
     @property
     def waited_ms(self) -> int:
@@ -309,6 +311,7 @@ def _with_commit(track: Track, commit: Checkpoint, reading: Reading) -> Track:
         shortest_gap_ms=shortest_gap_ms,
         unowned_commits=track.unowned_commits + 1 if reading.owner == NO_OWNER and not is_handover else 0,
         delays=delays,
+        interrupted_commits=track.interrupted_commits + 1 if is_handover or track.churn is not None else 0,
     )
 
 

@@ -65,6 +65,8 @@ class Judge:
         if finding is None and not self._has_no_consumer:
             finding = self._overdue(position, track) or _growth(track)
         finding = finding or self.of_whole_group or self._judge_partition(position, track)
+        if finding == (Status.FALLING_BEHIND, None) and track.interrupted_commits >= REPEATS:
+            finding = Status.FALLING_BEHIND, Cause.CRASH_LOOP  # Each consumer gets a little further before it ends.
         status, cause = _with_jumps(position, track, finding)
         if position.is_compacted and position.lag and status == Status.NO_MEMBERS:
             cause = cause or Cause.COMPACTED
@@ -94,9 +96,14 @@ class Judge:
         # The present owner may take its usual time to commit, while other members restart.
         own_wait_ms = 0 if track.reading.owner == NO_OWNER else track.waited_ms
         is_late = track.stalled_ms - own_wait_ms >= _GRACE_MS or track.stalled_ms >= self._timeout_ms(position, track)
-        if _is_restarting(track) and is_late:
+        if _is_restarting(track) and is_late and not self._waits_for_one_rebalance(track):
             return Status.STUCK, Cause.CRASH_LOOP
         return None
+
+    def _waits_for_one_rebalance(self, track: Track) -> bool:
+        """Members time out and join again during a rebalance that hangs. That is no loop, because none has got the record."""
+        has_had_one_owner = track.inherited_wait_ms is None
+        return self._group.state in REBALANCING_STATES and track.rebalance_wait_ms >= _GRACE_MS and has_had_one_owner
 
     def _overdue(self, position: Position, track: Track) -> Finding | None:
         """Return why a partition is stuck, or None if its commit is not overdue."""

@@ -81,7 +81,8 @@ class Progress:
         if self.is_in_trouble:
             return False
         is_between_restarts = self.status == Status.NO_MEMBERS and self.restarts > 0
-        awaits_more_commits = self.cause == Cause.OFFSETS_MOVED and bool(self.lag)
+        # One move of the offsets may be an operator's reset, or the beginning of a series.
+        awaits_more_commits = self.cause in (Cause.OFFSETS_MOVED, Cause.REPLAY) and bool(self.lag)
         return self.status in (Status.UNKNOWN, Status.REBALANCING) or is_between_restarts or awaits_more_commits
 
     @property

@@ -150,8 +150,10 @@ def _advanced(evidence: Evidence, sample: Sample, group_id: str) -> Evidence:
 
 
 def _has_unseen_member(evidence: Evidence, group: GroupSample) -> bool:
-    """A classic group has no epoch. A member that comes and goes between two polls shows only by the offsets that it commits."""
-    return evidence.membership.size == 0 and any(
+    """Without a classic group's generation, a member that comes and goes between two polls shows only by its commits."""
+    if evidence.membership.size != 0 or evidence.membership.has_generation:
+        return False
+    return any(
         track.unowned_commits + 1 >= REPEATS and group.committed.get(name) != track.reading.committed
         for name, track in evidence.tracks.items()
     )

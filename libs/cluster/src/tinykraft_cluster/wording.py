@@ -217,7 +217,7 @@ _SENTENCES: dict[Cause | None, str] = {
 }
 
 
-def _of_cause(progress: Progress) -> str | None:
+def _of_cause(progress: Progress) -> str | None:  # noqa: PLR0911 - each case is one sentence
     """Return the first sentence, or None if the cause says no more than the status does."""
     match progress.cause:
         case Cause.NO_COMMIT if progress.waited_seconds is not None:
@@ -226,6 +226,11 @@ def _of_cause(progress: Progress) -> str | None:
             return gettext_noop(
                 "%(partition)s has records, but no committed offset. Its consumer may be blocked at the first record, or may "
                 "have started at the end. A new record there will show which."
+            )
+        case Cause.CRASH_LOOP if progress.status == Status.FALLING_BEHIND:
+            return gettext_noop(
+                "consumers keep restarting or rejoining, and read too little in between. They may crash or exceed "
+                "max.poll.interval.ms at a record after %(place)s."
             )
         case Cause.REPLAY if progress.status == Status.STUCK:
             return gettext_noop(

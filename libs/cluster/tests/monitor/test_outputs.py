@@ -94,6 +94,7 @@ def test_stale_poll_is_served_as_an_outage(monkeypatch: pytest.MonkeyPatch) -> N
         (Poll([HEALTHY], True, denied=(Denial("Describe", "group", "g"),)), ExitStatus.CANNOT_ASK, "lacks Describe on group g"),
         (Poll([HEALTHY], True, denied=(Denial("Read", "topic", "orders"),)), ExitStatus.HEALTHY, "1 of 1 group is healthy"),
         (Poll([watched("assigned", Status.NO_MEMBERS, Cause.OFFSETS_MOVED)], True), ExitStatus.UNDECIDED, "is undecided"),
+        (Poll([watched("rewound", Status.CATCHING_UP, Cause.REPLAY)], True), ExitStatus.UNDECIDED, "is undecided"),
         (Poll([], True), ExitStatus.UNDECIDED, "the cluster has no group"),
         (Poll([], True, filtered_out=("other",)), ExitStatus.UNDECIDED, "leave out every group"),
     ],

@@ -77,7 +77,7 @@ class GroupOutput(serializers.Serializer[Any]):
     group_id = serializers.CharField()
     state = serializers.CharField(help_text="Kafka's name for it, such as Stable or Empty.")
     member_count = serializers.IntegerField(allow_null=True)
-    lag = serializers.SerializerMethodField(help_text="The sum for the partitions with a committed offset. Null if unknown.")
+    lag = serializers.SerializerMethodField(help_text="The sum over its present topics with an offset. Null if unknown.")
     lag_seconds = serializers.FloatField(allow_null=True, help_text="The age of the oldest record that waits. Null if unknown.")
     partitions = PositionOutput(source="positions", many=True)
     progress = serializers.SerializerMethodField()
