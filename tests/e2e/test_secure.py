@@ -10,6 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import requests
 from board_cli.services import GROUPS, SERVICES, TOPICS, dead_letter_topics
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType
@@ -22,7 +23,7 @@ from tinykraft_wire.client.client_file import ClientFile
 from tinykraft_wire.client.rights import Right, missing_rights
 from tinykraft_wire.protocol.acls import AclOperation as OnWire
 from tinykraft_wire.protocol.acls import ResourceType
-from waiting import wait_until
+from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
 PASSWORD = "a-password-of-the-board"
@@ -38,7 +39,8 @@ def exercise(board: EmbeddedBoard) -> str:
     board.page(f"/a/{article_id}")
     assert board.must("verify").endswith("no difference\n")
     assert "article-topic" in board.must("groups")
-    wait_until(lambda: "article-topic" in board.page("/console/groups/popular"), "the group in the console")
+    group_url = f"{board.urls['web']}/console/groups/popular"  # It answers 503 until every coordinator has been heard.
+    wait_until(lambda: "article-topic" in requests.get(group_url, timeout=TIMEOUT_SECONDS).text, "the group in the console")
     return str(article_id)
 
 
