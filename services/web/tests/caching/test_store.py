@@ -91,6 +91,16 @@ def test_entries_that_were_stored_together_end_at_different_times(store, clock):
     assert len(left) > 5 and min(left) == 0
 
 
+def test_many_members_personal_entries_leave_room_for_the_shared_ones(store, clock):
+    shared = [f"post {number}" for number in range(ROOM // 3)]
+    for key in shared:
+        store.put(key, entry(clock(), client="guests"))
+    for member in range(2 * ROOM):
+        store.put(member, Entry("value", 0, (), clock(), member, is_personal=True))
+    assert [key for key in shared if store.get(key)] == shared
+    assert len(store) == ROOM
+
+
 def test_after_everything_has_changed_nothing_is_stored_until_the_services_have_settled(store, clock):
     store.put("old", entry(clock()))
     store.invalidate([EVERYTHING])

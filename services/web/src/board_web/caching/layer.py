@@ -121,7 +121,9 @@ class ResponseCache:
             return
         epoch = None if directives.epoch is None else self._confirm((keys.audience, directives.epoch), requested_at, start)
         response = responses.to_cache(start, body, directives)
-        entry = Entry(response, keys.size + response.size, directives.groups, requested_at, client, epoch)
+        entry = Entry(
+            response, keys.size + response.size, directives.groups, requested_at, client, epoch, is_personal=not is_shared
+        )
         store.put(keys.shared if is_shared else keys.personal, entry)
 
     def _confirm(self, name: tuple[str, bytes], requested_at: float, start: Message) -> Epoch:

@@ -26,6 +26,7 @@ EPOCH_TTL_SECONDS = 60.0  # The longest life of an entry with an epoch.
 SETTLE_SECONDS = 1.0
 BYTES_MAX = 32 << 20
 ENTRY_SHARE_MAX = 1 / 16  # A larger entry is not stored.
+PERSONAL_SHARE = 1 / 2  # In a full store, entries for single members give way first while they take more than this.
 ENTRY_BYTES = 2300  # About what Python's objects take for an entry with its key, its groups and the headers of a response.
 RECENT_GROUPS_MAX = 20_000  # If more groups than this change within TTL_SECONDS, the store starts anew.
 
@@ -53,7 +54,13 @@ class Entry:
     requested_at: float
     client: Hashable
     epoch: Epoch | None = None
+    is_personal: bool = False
     ttl_with_epoch: float = field(default_factory=_jittered_ttl)
+
+    @property
+    def account(self) -> tuple[Hashable, bool]:
+        """What the entry's memory is charged to. A client's personal entries count apart from its shared ones."""
+        return self.client, self.is_personal
 
     def is_fresh(self, now: float) -> bool:
         age = now - self.requested_at
@@ -78,7 +85,8 @@ class Store:
     """A bounded cache that any thread may use. It stays empty until `restart` says that the feed of changes is being read.
 
     When it is full, the client that uses the most memory loses entries, and first those that were never hit. So a flood of
-    distinct URLs displaces neither other clients' entries nor the ones that are in demand.
+    distinct URLs displaces neither other clients' entries nor the ones that are in demand. Many members' personal entries are
+    little for each of them, so together they are limited to `PERSONAL_SHARE`.
     """
 
     def __init__(self, bytes_max: int) -> None:
@@ -87,7 +95,8 @@ class Store:
         self._lock = threading.Lock()
         self._entries: dict[Hashable, Entry] = {}
         self._keys_by_group: dict[str, set[Hashable]] = {}
-        self._usage_by_client: dict[Hashable, _Usage] = {}
+        self._usage_by_account: dict[tuple[Hashable, bool], _Usage] = {}
+        self._personal_size = 0
         self._changed_at: OrderedDict[str, float] = OrderedDict()  # The groups that have changed lately, oldest first.
         self._active_from = math.inf
 
@@ -112,7 +121,7 @@ class Store:
             entry = self._entries.get(key)
             if entry is None or not entry.is_fresh(time.monotonic()):
                 return None
-            self._usage_by_client[entry.client].keys.move_to_end(key)
+            self._usage_by_account[entry.account].keys.move_to_end(key)
             return entry
 
     def put(self, key: Hashable, entry: Entry) -> None:
@@ -125,13 +134,13 @@ class Store:
             if size > self.bytes_max * ENTRY_SHARE_MAX or self._may_be_outdated(entry):
                 return
             while self.size + size > self.bytes_max:
-                largest = max(self._usage_by_client.values(), key=lambda usage: usage.size)
-                self._drop(next(iter(largest.keys)))
+                self._drop(self._next_to_evict())
             self._entries[key] = entry
             self.size += size
+            self._personal_size += size if entry.is_personal else 0
             for group in entry.groups:
                 self._keys_by_group.setdefault(group, set()).add(key)
-            usage = self._usage_by_client.setdefault(entry.client, _Usage())
+            usage = self._usage_by_account.setdefault(entry.account, _Usage())
             usage.size += size
             usage.keys[key] = None
             usage.keys.move_to_end(key, last=False)
@@ -173,6 +182,12 @@ class Store:
             for key in [key for key, entry in self._entries.items() if entry.has_expired(now)]:
                 self._drop(key)
 
+    def _next_to_evict(self) -> Hashable:
+        only_personal = self._personal_size > self.bytes_max * PERSONAL_SHARE
+        usages = [usage for (_, is_personal), usage in self._usage_by_account.items() if is_personal or not only_personal]
+        largest = max(usages, key=lambda usage: usage.size)
+        return next(iter(largest.keys))
+
     def _may_be_outdated(self, entry: Entry) -> bool:
         if entry.requested_at < self._active_from or time.monotonic() - entry.requested_at >= TTL_SECONDS:
             return True
@@ -181,8 +196,8 @@ class Store:
     def _clear(self, active_from: float) -> None:
         with self._lock:
             self._active_from = active_from
-            self.size = 0
-            self._entries, self._keys_by_group, self._usage_by_client = {}, {}, {}
+            self.size = self._personal_size = 0
+            self._entries, self._keys_by_group, self._usage_by_account = {}, {}, {}
             self._changed_at = OrderedDict()
 
     def _drop(self, key: Hashable) -> None:
@@ -191,15 +206,16 @@ class Store:
             return
         size = ENTRY_BYTES + entry.size
         self.size -= size
+        self._personal_size -= size if entry.is_personal else 0
         for group in set(entry.groups):
             self._keys_by_group[group].remove(key)
             if not self._keys_by_group[group]:
                 del self._keys_by_group[group]
-        usage = self._usage_by_client[entry.client]
+        usage = self._usage_by_account[entry.account]
         usage.size -= size
         del usage.keys[key]
         if not usage.keys:
-            del self._usage_by_client[entry.client]
+            del self._usage_by_account[entry.account]
 
 
 store = Store(capacity(BYTES_MAX))
