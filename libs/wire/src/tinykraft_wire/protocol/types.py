@@ -1,4 +1,6 @@
-"""The field types with which Kafka's protocol messages are declared, version ranges, and two conversions that follow Java.
+"""The field types with which Kafka's protocol messages are declared, and version ranges.
+
+It also has Kafka's text form of UUIDs, and the hash that assigns a group or a transaction to its coordinator.
 
 In a declaration such as ``name: str = string("0-12", ignorable=True)``, the first argument is the range of versions that have the
 field (all by default). ``nullable`` is the range in which it may be null, and ``tag`` its number among the tagged fields. An
