@@ -1,24 +1,18 @@
 """The chart with its default values in a real cluster: upgrades, lost pods and scaling under load, and the Jobs.
 
 A `Release` is the Helm release in a namespace of its own. `inside` runs a command in the chart's pod for operator commands, and
-`verify` checks there that the services' data agree with each other. `upgrade` is `helm upgrade --set`. `board load` simulates API
-users and records each acknowledged write (a "promise") in a ledger, which `verify` checks too. visitor.py simulates a browser:
-`browse` posts pictures, and `check` fetches them from every replica.
+`verify` checks there that the services' data agree with each other. `upgrade` is `helm upgrade --set`.
+load.py describes the load.
 """
 
 import re
-import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
-from kubernetes.release import CHART, TIMEOUT_SECONDS, Release
+from kubernetes.load import NO_ERROR, VISITOR, under_load
+from kubernetes.release import CHART, Release
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
-VISITOR = Path(__file__).with_name("visitor.py").read_text()
 BOOTSTRAP = "--bootstrap-server=board-broker:9092"
-NO_ERROR = " 0 refused, 0 without an answer, 0 never seen"  # From the report of `board load`.
 
 
 @pytest.fixture(scope="module")
@@ -26,31 +20,6 @@ def release(empty_release: Release) -> Release:
     empty_release.kubectl("label", "namespace", empty_release.namespace, "pod-security.kubernetes.io/enforce=restricted")
     empty_release.helm("install", "board", CHART, "--wait")
     return empty_release
-
-
-@contextmanager
-def under_load(release: Release) -> Iterator[list[str]]:
-    """Run `board load` and the visitor during the block, and check that nothing is lost. The yielded list gets their output."""
-    # The script prints "begun" once the load has created its ledger file. Closing its stdin stops the visitor, and then the load.
-    script = """
-        before=$(ls /data/ledger/* 2>/dev/null)
-        board load --seconds 3600 --rate 8 & load=$!
-        while kill -0 $load && [ "$(ls /data/ledger/* 2>/dev/null)" = "$before" ]; do sleep 1; done
-        echo begun; python3 -c "$0" browse; kill $load; wait
-    """
-    command = ["kubectl", *release.options, "exec", "--stdin", *release.pods("commands"), "--", "bash", "-c", script, VISITOR]
-    reports: list[str] = []
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
-        assert process.stdout.readline() == "begun\n"
-        try:
-            yield reports
-        finally:
-            reports.append(process.communicate(timeout=TIMEOUT_SECONDS)[0])
-            print(*reports)
-    assert process.returncode == 0
-    assert re.search(r"[1-9]\d* promises in the ledger", reports[0])
-    release.verify()
-    print(release.inside("python3", "-c", VISITOR, "check"))
 
 
 def brokers_with_replicas(release: Release) -> set[int]:
