@@ -20,6 +20,7 @@ from running_board import EmbeddedBoard, embedded_board, given_board
 from tinykraft.testing.certificates import CertificateAuthority
 from tinykraft.testing.ports import free_ports
 from tinykraft_wire.client.client_file import ClientFile
+from tinykraft_wire.client.config_providers import ENVIRONMENT
 from tinykraft_wire.client.rights import Right, missing_rights
 from tinykraft_wire.protocol.acls import AclOperation as OnWire
 from tinykraft_wire.protocol.acls import ResourceType
@@ -137,7 +138,7 @@ def allow(operator: AdminClient, kind: str, names: list[str], *operations: str) 
 
 
 def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
-    managed: tuple[str, AdminClient], tmp_path: Path
+    managed: tuple[str, AdminClient], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     address, operator = managed
     topics = [NewTopic(name, 3, 1, config={"retention.ms": "-1"}) for name in (*TOPICS, *dead_letter_topics())]
@@ -151,9 +152,11 @@ def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
     board = EmbeddedBoard(tmp_path / "board", environment={"BOARD_KAFKA_CONFIG": str(file)})
 
     def start(password: str) -> "subprocess.CompletedProcess[str]":
+        board.environment["KAFKA_PASSWORD"] = password
         file.write_text(
             f"bootstrap.servers={address}\nsecurity.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nacks=all\ncompression.type=gzip\n"
-            f'sasl.jaas.config={LOGIN} username="board" password="{password}";\nssl.truststore.location=ca.crt\n'
+            f'sasl.jaas.config={LOGIN} username="board" password="${{env:KAFKA_PASSWORD}}";\nssl.truststore.location=ca.crt\n'
+            f"config.providers=env\nconfig.providers.env.class={ENVIRONMENT}\n"
         )
         return board.run("up", "--detach", "--port-base", str(board.layout.port_base))
 
@@ -162,6 +165,7 @@ def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
         assert f"cannot log in at {address}" in printed and "not-the-password" not in printed
         assert f"READ on the group {GROUPS[0]}" in start(PASSWORD).stdout
         allow(operator, "group", [GROUPS[0]], "READ")
+        monkeypatch.setenv("KAFKA_PASSWORD", PASSWORD)
         group, security = [Right(OnWire.READ, ResourceType.GROUP, GROUPS[0])], ClientFile.read(file).security
         wait_until(lambda: not missing_rights(address, security, group), "the ACL on the broker")
         done = start(PASSWORD)

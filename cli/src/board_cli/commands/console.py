@@ -3,19 +3,18 @@
 import argparse
 import os
 import sys
-from contextlib import suppress
 
 from tinykraft_cluster.monitor import selection
-from tinykraft_wire.client.config_providers import referenced_keys
-from tinykraft_wire.client.security import SecurityError, read_properties
+
+from board_cli.deployment.inherited import for_login
 
 
 def run(arguments: argparse.Namespace) -> int:
     command = [sys.executable, "-P", "-m", "board_web.standalone", str(arguments.port), arguments.bootstrap_server]
     if arguments.command_config is not None:
         command.append(arguments.command_config)
-    for_login = _variables_for_login(arguments.command_config)
-    environment = {name: value for name, value in os.environ.items() if name in for_login or not _configures_a_board(name)}
+    environment = {name: value for name, value in os.environ.items() if not _configures_a_board(name)}
+    environment |= for_login(arguments.command_config or "")
     environment["BOARD_INCLUDE_GROUPS"] = selection.joined(vars(arguments).get("include") or ())
     environment["BOARD_IGNORE_GROUPS"] = selection.joined(vars(arguments).get("ignore") or ())
     environment.setdefault("MALLOC_ARENA_MAX", "1")  # Otherwise glibc keeps a heap for each thread.
@@ -25,13 +24,3 @@ def run(arguments: argparse.Namespace) -> int:
 def _configures_a_board(variable: str) -> bool:
     """A shell may have the variables of a board, such as its public URL. They must not change who can reach this console."""
     return variable.startswith(("BOARD_", "DJANGO_", "KAFKA_", "TOKEN_", "VALKEY_")) or variable.endswith("_URL")
-
-
-def _variables_for_login(command_config: str | None) -> set[str]:
-    """Return KAFKA_OPTS, which may name a JAAS file, and the variables of references such as `${env:KAFKA_PASSWORD}`."""
-    variables = {"KAFKA_OPTS"}
-    path = os.path.expanduser(command_config or "")
-    if os.path.isfile(path):  # A pipe can be read only once, and that is left to the server.
-        with suppress(SecurityError):  # The server reports it.
-            variables |= referenced_keys(read_properties(path))
-    return variables

@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from board_cli.deployment import apache_kafka, first_location, uploads_record
 from board_cli.deployment.board_config import KAFKA_CONFIG, BoardConfig
-from board_cli.deployment.inherited import inherited
+from board_cli.deployment.inherited import for_login, inherited
 from board_cli.deployment.ports import HOST
 from board_cli.deployment.secret_paths import VALKEY_PASSWORD_FILE
 from board_cli.hints import data_option
@@ -59,7 +59,8 @@ def service_variables(config: BoardConfig, service: Service) -> dict[str, str]:
         settings["DATABASE_URL"] = f"sqlite:///{quote(str(config.paths.database_file(service)))}"
     if service.keys:
         settings |= _web_variables(config)
-    return settings
+    of_login = for_login(config.kafka_config) if config.kafka_config else {}
+    return of_login | settings
 
 
 def _web_variables(config: BoardConfig) -> dict[str, str]:

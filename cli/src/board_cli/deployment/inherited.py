@@ -5,6 +5,7 @@ ALLOWED_HOSTS and DJANGO_SECRET_KEY keep their defaults: the board listens only 
 """
 
 import os
+from contextlib import suppress
 from pathlib import Path
 
 NAMES = frozenset(
@@ -26,3 +27,19 @@ def inherited() -> dict[str, str]:
     # OpenSSL's trusted certificates, as for a private mail relay. The processes run in another directory.
     trusted = {"SSL_CERT_FILE": str(Path(path).absolute())} if (path := os.environ.get("SSL_CERT_FILE")) else {}
     return trusted | {name: value for name, value in os.environ.items() if name in NAMES or name.startswith(PREFIXES)}
+
+
+def for_login(client_file: str) -> dict[str, str]:
+    """Return the further variables that a process needs in order to log in to Kafka with this file of client properties.
+
+    Those are KAFKA_OPTS, which may name a JAAS file, and the variables of references such as `${env:KAFKA_PASSWORD}`.
+    """
+    from tinykraft_wire.client.config_providers import referenced_keys  # noqa: PLC0415 - most boards have no such file
+    from tinykraft_wire.client.security import SecurityError, read_properties  # noqa: PLC0415
+
+    names = {"KAFKA_OPTS"}
+    path = os.path.expanduser(client_file)
+    if os.path.isfile(path):  # A pipe can be read only once, and that is left to the process.
+        with suppress(SecurityError):  # The process reports it.
+            names |= referenced_keys(read_properties(path))
+    return {name: value for name, value in os.environ.items() if name in names}
