@@ -85,7 +85,7 @@ BROKER_SETTINGS = (
         low=0,
         without_effect="records are written at once; those that arrive during an fsync share the next one",
     ),
-    Setting("metadata.log.dir", "string", "", "The directory of the metadata log; for now it must be that of all data."),
+    Setting("metadata.log.dir", "string", "", "The directory of the metadata log; on a broker, that of all data."),
     Setting("metadata.log.segment.bytes", "int", 2**30, "Size of a segment of the metadata log.", low=8 * 2**20),
     Setting("metadata.log.segment.ms", "long", 7 * DAY_MS, "Age at which a segment of the metadata log is closed.", low=1),
     Setting(
