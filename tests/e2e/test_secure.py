@@ -138,7 +138,7 @@ def allow(operator: AdminClient, kind: str, names: list[str], *operations: str) 
 
 
 def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
-    managed: tuple[str, AdminClient], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    managed: tuple[str, AdminClient], tmp_path: Path
 ) -> None:
     address, operator = managed
     topics = [NewTopic(name, 3, 1, config={"retention.ms": "-1"}) for name in (*TOPICS, *dead_letter_topics())]
@@ -151,21 +151,22 @@ def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
     file = tmp_path / "client.properties"
     board = EmbeddedBoard(tmp_path / "board", environment={"BOARD_KAFKA_CONFIG": str(file)})
 
-    def start(password: str) -> "subprocess.CompletedProcess[str]":
-        board.environment["KAFKA_PASSWORD"] = password
+    def start(password: str, *, in_variable: bool = False) -> "subprocess.CompletedProcess[str]":
+        board.environment["KAFKA_PASSWORD"] = password if in_variable else ""
+        written = "${env:KAFKA_PASSWORD}" if in_variable else password
         file.write_text(
             f"bootstrap.servers={address}\nsecurity.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nacks=all\ncompression.type=gzip\n"
-            f'sasl.jaas.config={LOGIN} username="board" password="${{env:KAFKA_PASSWORD}}";\nssl.truststore.location=ca.crt\n'
+            f'sasl.jaas.config={LOGIN} username="board" password="{written}";\nssl.truststore.location=ca.crt\n'
             f"config.providers=env\nconfig.providers.env.class={ENVIRONMENT}\n"
         )
         return board.run("up", "--detach", "--port-base", str(board.layout.port_base))
 
     try:
-        printed = start("not-the-password").stdout
-        assert f"cannot log in at {address}" in printed and "not-the-password" not in printed
+        for in_variable in (False, True):
+            printed = start("not-the-password", in_variable=in_variable).stdout
+            assert f"cannot log in at {address}" in printed and "not-the-password" not in printed
         assert f"READ on the group {GROUPS[0]}" in start(PASSWORD).stdout
         allow(operator, "group", [GROUPS[0]], "READ")
-        monkeypatch.setenv("KAFKA_PASSWORD", PASSWORD)
         group, security = [Right(OnWire.READ, ResourceType.GROUP, GROUPS[0])], ClientFile.read(file).security
         wait_until(lambda: not missing_rights(address, security, group), "the ACL on the broker")
         done = start(PASSWORD)
@@ -173,6 +174,13 @@ def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
         del board.environment["BOARD_KAFKA_CONFIG"]  # the running board remembers it
         exercise(board)
         board.must("status")
+        assert PASSWORD not in board.logs(10_000)
+
+        board.down()
+        board.environment["BOARD_KAFKA_CONFIG"] = str(file)
+        done = start(PASSWORD, in_variable=True)
+        assert done.returncode == 0, done.stdout + board.logs()
+        exercise(board)
         assert PASSWORD not in board.logs(10_000)
     finally:
         board.down()
