@@ -1,6 +1,7 @@
 """The allow list of environment variables that the board's processes inherit from the shell of `./board up`.
 
 Others could break them: another project's Django settings, PYTHONPATH or DATABASE_URL, a proxy, another broker's KAFKA_*.
+The exception is a board with a file of client properties, whose processes also get the variables of `for_login`.
 ALLOWED_HOSTS and DJANGO_SECRET_KEY keep their defaults: the board listens only on this machine, and signs nothing with the key.
 """
 
