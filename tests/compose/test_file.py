@@ -17,6 +17,7 @@ import pytest
 import yaml
 from board_cli.compose import listings
 from board_cli.services import ROOT, SERVICES
+from peers.earlier import export
 from prerequisites import needs_clone
 
 from .conftest import BROKER_PORTS, BROKERS, METRICS_PORTS, ONCE, PORTS, RUNNING, Project
@@ -313,8 +314,7 @@ def test_what_an_override_of_release_1_1_0_extends_keeps_its_settings(
     clone: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     released = tmp_path_factory.mktemp("released")
-    archive = subprocess.check_output(["git", "archive", "f20dd711", "deploy/compose", "docker-compose*"], cwd=ROOT, timeout=60)
-    subprocess.run(["tar", "-x", "-C", released], input=archive, timeout=60, check=True)
+    export("f20dd711", released, "deploy/compose", "docker-compose*")
     monkeypatch.setenv("BROKER_IMAGE", "apache/kafka:4.3.1")
     files = ["deploy/compose/roles.yml", "deploy/compose/infrastructure.yml"]
     before, after = extending(released, files, image="mine"), extending(clone, files, image="mine")

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 from board_cli.services import ROOT
+from peers.earlier import export
 from prerequisites import needs_clone
 from release_history import commit_of, last_release
 from waiting import wait_until
@@ -38,8 +39,7 @@ def test_post_written_by_the_last_release_survives_the_upgrade(engine: None, tmp
 
 
 def check_upgrade_from(commit: str, tmp_path: Path, *, has_accounts: bool) -> None:
-    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
+    export(commit, tmp_path)
     (tmp_path / "today").mkdir()
     today = Project(root=clone_as_on_windows(tmp_path / "today", mode=0o644))
     # The same project name, ports and volumes, with the old checkout's file.

@@ -6,11 +6,8 @@ The fixture `images` builds our images, and `load_images` copies images to the c
 """
 
 import base64
-import io
 import json
 import secrets
-import subprocess
-import tarfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -21,6 +18,7 @@ from board_cli.services import ROOT
 from kubernetes import argo_cd
 from kubernetes.conftest import IMAGES, namespace
 from kubernetes.release import CHART, TIMEOUT, Release, run
+from peers.earlier import export
 from prerequisites import needs_clone
 from waiting import wait_until
 
@@ -104,11 +102,7 @@ def test_the_same_values_change_nothing_and_a_new_image_keeps_the_secrets(releas
 @needs_clone
 def test_a_release_of_the_previous_chart_is_upgraded_and_follows_new_passwords(release: Release, tmp_path: Path) -> None:
     # Install the chart as it was in the previous release.
-    archive = subprocess.check_output(["git", "-C", ROOT, "archive", f"{RELEASED}:{CHART.relative_to(ROOT)}"])
-    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
-        for member in filter(tarfile.TarInfo.isfile, files):
-            (tmp_path / member.name).parent.mkdir(exist_ok=True)
-            (tmp_path / member.name).write_bytes(files.extractfile(member).read())
+    export(f"{RELEASED}:{CHART.relative_to(ROOT)}", tmp_path)
     release.helm("install", "board", tmp_path, "--wait", SMALL)
     first_secrets, first_web = generated_secrets(release), release.pods("web")
 

@@ -5,7 +5,6 @@ release's own `board load`, because the old pod for commands stays until its com
 """
 
 import re
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -15,6 +14,7 @@ from board_cli.services import ROOT
 from kubernetes.conftest import IMAGES
 from kubernetes.load import NO_ERROR, VISITOR, under_load
 from kubernetes.release import CHART, Release, run
+from peers.earlier import export
 from prerequisites import needs_clone
 from release_history import commit_of, last_release
 
@@ -28,8 +28,7 @@ READERS = 3
 def released_chart(load_images: Callable[..., object], tmp_path: Path) -> Path:
     """Build and load the last release's images, and return the directory of its chart."""
     released = last_release()
-    archive = subprocess.check_output(["git", "archive", commit_of(released.name)], cwd=ROOT, timeout=60)
-    run("tar", "-x", "-C", tmp_path, given=archive)
+    export(commit_of(released.name), tmp_path)
     compose_file = tmp_path / "docker-compose.yml"
     for file in (compose_file, *tmp_path.glob("deploy/compose/*.yml")):
         file.write_text(file.read_text().replace("board${BOARD_NUMBER:-}/", f"{RELEASED_REPOSITORY}/"))

@@ -1,4 +1,4 @@
-"""The broker of an earlier commit of this repository, for `tinykraft.testing.Cluster` to start in place of today's."""
+"""An earlier commit of this repository: its files, and its broker for `tinykraft.testing.Cluster` to start instead of today's."""
 
 import os
 import subprocess
@@ -24,12 +24,17 @@ sys.exit(start.main([f"--override={{setting}}" for setting in settings]))
 Earlier = Callable[[], AbstractContextManager[object]]
 
 
+def export(commit: str, directory: Path, *paths: str) -> None:
+    """Write the commit's files into the directory: all of them, or only those below these paths."""
+    archive = subprocess.run(["git", "archive", commit, *paths], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
+    subprocess.run(["tar", "-x", "-C", directory], input=archive, timeout=60, check=True)
+
+
 def unpack(commit: str, directory: Path) -> Earlier:
     """Unpack the commit, and return a function. Brokers that are started within its context manager run that code.
 
     Raises CalledProcessError if git has no broker at that commit.
     """
-    archive = subprocess.run(["git", "archive", commit, *SOURCES], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
-    subprocess.run(["tar", "-x", "-C", directory], input=archive, timeout=60, check=True)
+    export(commit, directory, *SOURCES)
     (directory / "broker/src/tinykraft/testing/start.py").write_text(START)
     return lambda: mock.patch.dict(os.environ, PYTHONPATH=os.pathsep.join(str(directory / source) for source in SOURCES))
