@@ -169,9 +169,11 @@ def test_a_reader_loads_its_service_only_when_its_turn_has_come(
     with dumping.readers(Layout(tmp_path / "data"), [SERVICES["web"]]) as readers:
         (reader,) = dumping.take_snapshots(readers)
         libraries = Path(f"/proc/{reader._process.pid}/maps")
-        assert isinstance(reader._process, subprocess.Popen) != can_fork and "confluent_kafka" not in libraries.read_text()
+        # The service imports cryptography, whose compiled library then shows that it is loaded.
+        assert isinstance(reader._process, subprocess.Popen) != can_fork and "cryptography" not in libraries.read_text()
         assert uploads.required(reader) == set()
-        assert "confluent_kafka" in libraries.read_text() and "psycopg" not in libraries.read_text()
+        assert "cryptography" in libraries.read_text()
+        assert "psycopg" not in libraries.read_text() and "confluent_kafka" not in libraries.read_text()
         assert b'{"table":"outbox_event"' in b"".join(reader.dump(Mock()))
 
 
