@@ -90,6 +90,29 @@ def test_held_records_are_released_when_flush_messages_is_raised(four: Producers
     assert four.write(0) == 2
 
 
+@pytest.mark.parametrize("acks", [1, ALL_REPLICAS])
+def test_a_held_record_is_acknowledged_although_another_fsync_has_covered_it(acks: int) -> None:
+    """The periodic flush, a rolled segment and the share coordinator fsync a log too. No follower's fetch helps one replica."""
+    cluster = Cluster((1,))
+    cluster[1].storage.fsync_delay_ms = 0
+    roles = {"replicas": [1], "isr": [1], "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
+    cluster.agree(TopicRecord(name="t", topic_id=topic_id(1)), PartitionRecord(partition_id=0, topic_id=topic_id(1), **roles))
+    cluster.tick(100)
+    replicas, partition = cluster[1].replicas, cluster[1].partition("t", 0)
+    partition.limits.flush_messages, partition.writers = 1, 2
+    acknowledged: list[ErrorCode] = []
+
+    info = replicas.append(partition, build_batch([(None, b"held")], 0), acks)
+    wait = replicas.when_committed if acks == ALL_REPLICAS else replicas.when_flushed
+    wait(partition, info, 30_000, acknowledged.append)
+    partition.log.flush_soon(lambda error: None)
+    cluster.tick(1)
+    assert (partition.held_from, partition.log.persisted_end_offset) == (0, 1)
+
+    cluster.tick(LINGER_MS)
+    assert (acknowledged, partition.high_watermark) == ([ErrorCode.NONE], 1)
+
+
 def test_follower_that_lacks_only_held_records_is_caught_up(four: Producers) -> None:
     follower = four.partition.leader.followers[2]
     four.write(1)
