@@ -162,7 +162,9 @@ def test_a_services_tests_leave_the_running_board_alone(board, tmp_path):
         "tests/test_consumers.py",
         tmp_path / "test_environment.py",
     )
-    assert re.search(r"\b[2-9] passed", board.must("run", "popular", "pytest", *map(str, arguments)))
+    printed = board.must("run", "popular", "pytest", *map(str, arguments))
+    (passed,) = re.findall(r"(\d+) passed", printed)
+    assert int(passed) > 1, "the service's own tests did not run"
 
 
 def test_a_server_gets_its_own_variables_and_not_another_projects(board):
