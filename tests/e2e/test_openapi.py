@@ -29,10 +29,11 @@ SEED = 9
 EXAMPLES_PER_OPERATION = 5
 # Notification's only DELETEs switch off a mute or a follow, and a later GET reports that with 200 rather than 404.
 WITHOUT_USE_AFTER_FREE = "--exclude-checks=use_after_free"
-# Schemathesis's default list, and 412: an ETag that it makes up for If-Match is valid, but matches nothing.
+# Schemathesis's default list, and two more. 410 answers a valid request for a post that an earlier request has deleted.
+# 412 answers an ETag that it makes up for If-Match, which is valid but matches nothing.
 CONFIGURATION = """
 [checks.positive_data_acceptance]
-expected-statuses = ["2xx", "3xx", "401", "403", "404", "409", "412", "429", "5xx"]
+expected-statuses = ["2xx", "3xx", "401", "403", "404", "409", "410", "412", "429", "5xx"]
 """
 HOOKS = {"SCHEMATHESIS_HOOKS": "schemathesis_hooks", "PYTHONPATH": str(Path(__file__).parents[1] / "support")}
 
