@@ -100,6 +100,9 @@ STEPS = [
     report("ann", "comment", "$comment"),
     switch("bob", "/a/$post/notifications", "muted", "mutes/$post"),
     Step("bob", "/settings/name", "PUT accounts/me/name", {"name": "$robert", "password": PASSWORD}),
+    # A pinned post.
+    Step("staff", None, "PUT articles/$post/pinned"),
+    Step("staff", None, "DELETE articles/$post/pinned"),
     # A block.
     switch("ann", "/u/$robert/block", "blocked", "blocks/$bob_id"),
     comment("bob", "zqblocked"),
@@ -188,8 +191,7 @@ class Scene:
         found = {}
         for page, route in LISTS.items():
             html, body = both(page, route)
-            articles = [item.get("article", item) for item in body["items"]]
-            found[page] = rows_of(html), [row_of(article) for article in articles if article]
+            found[page] = rows_of(html), [row_of(article) for article in in_order_of_the_page(body)]
         html, body = both("/", "/v1/home?ranking=true")
         on_page = re.findall(r'href="/a/(\d+)"', "".join(re.findall(r'(?s)<ol class="ranks">.*?</ol>', html)))
         found["the home page's ranking"] = on_page, [item["article"]["id"] for item in body["ranking"]["items"]]
@@ -226,6 +228,13 @@ def rows_of(html):
         )
         for row in list_elements(html, "posts")
     ]
+
+
+def in_order_of_the_page(body):
+    """Return a list's posts as a page shows them: the pinned ones first and only there, marked as pinned instead of unread."""
+    pinned = {article["id"]: article | {"is_unread": False} for article in body.get("pinned", [])}
+    articles = [item.get("article", item) for item in body["items"]]
+    return [*pinned.values(), *(article for article in articles if article and article["id"] not in pinned)]
 
 
 def row_of(article):
