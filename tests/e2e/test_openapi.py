@@ -15,12 +15,12 @@ from pathlib import Path
 import pytest
 from board_cli.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
-from running_board import ANSWER_TIMEOUT_SECONDS, COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, given_board
+from running_board import ANSWER_TIMEOUT_SECONDS, COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
 from suites import SOAK
 from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = [
-    pytest.mark.skipif(given_board() is not None, reason="this would write nonsense on a board that is somebody's"),
+    pytest.mark.skipif(given_board() is not None, reason="these tests start a board of their own"),
     pytest.mark.timeout(600),  # the first one also starts the board
 ]
 SEED = 9
@@ -29,11 +29,15 @@ SEED = 9
 EXAMPLES_PER_OPERATION = 5
 # Notification's only DELETEs switch off a mute or a follow, and a later GET reports that with 200 rather than 404.
 WITHOUT_USE_AFTER_FREE = "--exclude-checks=use_after_free"
-# Schemathesis's default list, and two more. 410 answers a valid request for a post that an earlier request has deleted.
-# 412 answers an ETag that it makes up for If-Match, which is valid but matches nothing.
-CONFIGURATION = """
+# The statuses that may answer a valid request are Schemathesis's defaults and 412, for the ETags that it makes up for If-Match.
+# The routes that read a post or its comments may also answer 410, because an earlier request may have deleted the post.
+CONFIGURATION = r"""
 [checks.positive_data_acceptance]
-expected-statuses = ["2xx", "3xx", "401", "403", "404", "409", "410", "412", "429", "5xx"]
+expected-statuses = ["2xx", "3xx", "401", "403", "404", "409", "412", "429", "5xx"]
+
+[[operations]]
+include-name-regex = '/v1/(comments|threads|reports|saved)\b|GET .*/v1/articles/\{\w+\}(/comment-count|/\w+-comment)?$'
+checks.positive_data_acceptance.expected-statuses = ["2xx", "3xx", "401", "403", "404", "409", "410", "412", "429", "5xx"]
 """
 HOOKS = {"SCHEMATHESIS_HOOKS": "schemathesis_hooks", "PYTHONPATH": str(Path(__file__).parents[1] / "support")}
 
@@ -46,34 +50,28 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return path
 
 
-@pytest.fixture(scope="module", autouse=True)
-def _nothing_differs_afterwards(own_board: EmbeddedBoard, _boards_as_they_were: None) -> Iterator[None]:
-    yield
-    assert wait_for_groups(own_board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
-    assert own_board.must("verify").endswith("no difference\n")
-
-
 @pytest.fixture(scope="module")
-def _boards_as_they_were(own_board: EmbeddedBoard) -> Iterator[None]:
-    """Restore the boards afterwards, because Schemathesis renames and closes them and later tests write there."""
-    before = own_board.made("article", "GET", "boards")["items"]
-    yield
-    staff = {"Authorization": f"Bearer {own_board.staff_token()}"}
-    for position, board in enumerate(before, start=1):
-        assert own_board.ask("article", "PATCH", f"boards/{board['id']}", board | {"position": position}, headers=staff).ok
+def fuzzed_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
+    """Yield a seeded board that no other file uses, because Schemathesis renames, pins, hides and deletes what it finds."""
+    with embedded_board(tmp_path_factory.mktemp("fuzzed")) as board:
+        board.must("seed", "--small")
+        assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
+        yield board
+        assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
+        assert board.must("verify").endswith("no difference\n")
 
 
 @pytest.fixture
-def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
-    """Make the site public again afterwards, because Schemathesis makes it private and later tests read as guests."""
+def _public_again(fuzzed_board: EmbeddedBoard, name: str) -> Iterator[None]:
+    """Make the site public again afterwards, because Schemathesis makes it private and later tests could then read less."""
     yield
     if name == "article":
-        staff = {"Authorization": f"Bearer {own_board.staff_token()}"}
-        assert own_board.ask("article", "PUT", "reading", {"site": "everybody"}, headers=staff).ok
-        assert own_board.ask("article", "PUT", "deletion-policy", {"keeps_comments": False}, headers=staff).ok
-        for board_id, reading in own_board.made("article", "GET", "reading")["boards"].items():
+        staff = {"Authorization": f"Bearer {fuzzed_board.staff_token()}"}
+        assert fuzzed_board.ask("article", "PUT", "reading", {"site": "everybody"}, headers=staff).ok
+        assert fuzzed_board.ask("article", "PUT", "deletion-policy", {"keeps_comments": False}, headers=staff).ok
+        for board_id, reading in fuzzed_board.made("article", "GET", "reading")["boards"].items():
             if reading != "everybody":
-                assert own_board.ask("article", "PATCH", f"boards/{board_id}", {"reading": "everybody"}, headers=staff).ok
+                assert fuzzed_board.ask("article", "PATCH", f"boards/{board_id}", {"reading": "everybody"}, headers=staff).ok
 
 
 def run_schemathesis(document_url: str, token: str, directory: Path, options: list[str]) -> None:
@@ -102,16 +100,16 @@ def run_schemathesis(document_url: str, token: str, directory: Path, options: li
 @pytest.mark.usefixtures("_public_again")
 @pytest.mark.parametrize("name", SERVICES)
 def test_every_response_conforms_to_the_openapi_document(
-    own_board: EmbeddedBoard, name: str, directory: Path, pytestconfig: pytest.Config
+    fuzzed_board: EmbeddedBoard, name: str, directory: Path, pytestconfig: pytest.Config
 ) -> None:
     # Requests to the web service may revoke the caller's tokens, so they use a separate account.
-    token = own_board.must("token", "schemathesis", "--staff").strip() if name == "web" else own_board.staff_token()
+    token = fuzzed_board.must("token", "schemathesis", "--staff").strip() if name == "web" else fuzzed_board.staff_token()
     options = [f"--max-examples={EXAMPLES_PER_OPERATION}"]
     if pytestconfig.option.tier != SOAK:
         options.append("--phases=examples,coverage,stateful")
     if name == "notification":
         options.append(WITHOUT_USE_AFTER_FREE)
-    run_schemathesis(f"{own_board.urls[name]}/v1/openapi", token, directory, options)
+    run_schemathesis(f"{fuzzed_board.urls[name]}/v1/openapi", token, directory, options)
 
 
 @pytest.mark.parametrize(
@@ -124,11 +122,11 @@ def test_every_response_conforms_to_the_openapi_document(
     ],
 )
 def test_every_response_of_the_one_address_conforms_to_the_joined_document(
-    own_board: EmbeddedBoard, directory: Path, phases: str, examples: int
+    fuzzed_board: EmbeddedBoard, directory: Path, phases: str, examples: int
 ) -> None:
     """The caller is an ordinary member: the examples name real posts, which staff could hide or delete."""
-    own_board.post()
-    wait_until(lambda: "x-missing-services" not in own_board.page("/api/openapi.json"), "a document with every service")
-    token = own_board.must("token", "api-member").strip()
+    fuzzed_board.post()
+    wait_until(lambda: "x-missing-services" not in fuzzed_board.page("/api/openapi.json"), "a document with every service")
+    token = fuzzed_board.must("token", "api-member").strip()
     options = [f"--phases={phases}", f"--max-examples={examples}", WITHOUT_USE_AFTER_FREE]
-    run_schemathesis(f"{own_board.urls['web']}/api/openapi.json", token, directory, options)
+    run_schemathesis(f"{fuzzed_board.urls['web']}/api/openapi.json", token, directory, options)
