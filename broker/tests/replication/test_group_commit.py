@@ -17,17 +17,19 @@ from .node import topic_id
 
 
 class Producers:
-    """Producers that write to broker 1, which broker 2 follows."""
+    """Producers that write to broker 1, which the followers replicate."""
 
-    def __init__(self) -> None:
-        self.cluster = Cluster((1, 2))
-        for node_id in (1, 2):
+    def __init__(self, followers: tuple[int, ...] = (2,)) -> None:
+        self.followers = followers
+        node_ids = [1, *followers]
+        self.cluster = Cluster(tuple(node_ids))
+        for node_id in node_ids:
             self.cluster[node_id].storage.fsync_delay_ms = 0
-        roles = {"replicas": [1, 2], "isr": [1, 2], "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
+        roles = {"replicas": node_ids, "isr": list(node_ids), "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
         topic = TopicRecord(name="t", topic_id=topic_id(1))
         self.cluster.agree(topic, PartitionRecord(partition_id=0, topic_id=topic_id(1), **roles))
         self.cluster.tick(100)
-        self.cluster.fetch(2)
+        self._let_followers_fetch()
         self.partition = self.cluster[1].partition("t", 0)
         self.partition.limits.flush_messages = 1
         self.acknowledged: list[ErrorCode] = []
@@ -42,9 +44,13 @@ class Producers:
             info = replicas.append(self.partition, build_batch([(None, bytes(size))], 0), ALL_REPLICAS)
             replicas.when_committed(self.partition, info, 30_000, self.acknowledged.append)
         for _ in range(3):
-            self.cluster.fetch(2)
+            self._let_followers_fetch()
             self.cluster.tick(0)
         return self.acknowledged.count(ErrorCode.NONE)
+
+    def _let_followers_fetch(self) -> None:
+        for node_id in self.followers:
+            self.cluster.fetch(node_id)
 
 
 @pytest.fixture
@@ -93,13 +99,10 @@ def test_held_records_are_released_when_flush_messages_is_raised(four: Producers
 @pytest.mark.parametrize("acks", [1, ALL_REPLICAS])
 def test_a_held_record_is_acknowledged_although_another_fsync_has_covered_it(acks: int) -> None:
     """The periodic flush, a rolled segment and the share coordinator fsync a log too. No follower's fetch helps one replica."""
-    cluster = Cluster((1,))
-    cluster[1].storage.fsync_delay_ms = 0
-    roles = {"replicas": [1], "isr": [1], "leader": 1, "leader_epoch": 0, "partition_epoch": 0}
-    cluster.agree(TopicRecord(name="t", topic_id=topic_id(1)), PartitionRecord(partition_id=0, topic_id=topic_id(1), **roles))
-    cluster.tick(100)
-    replicas, partition = cluster[1].replicas, cluster[1].partition("t", 0)
-    partition.limits.flush_messages, partition.writers = 1, 2
+    producers = Producers(followers=())
+    cluster, partition = producers.cluster, producers.partition
+    replicas = cluster[1].replicas
+    partition.writers = 2
     acknowledged: list[ErrorCode] = []
 
     info = replicas.append(partition, build_batch([(None, b"held")], 0), acks)
