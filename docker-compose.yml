@@ -149,7 +149,7 @@ services:
   popular:
     <<: *server
     image: board${BOARD_NUMBER:-}/popular
-    build: { context: ., target: service, args: { MEMBER: popular }, tags: ["board${BOARD_NUMBER:-}/popular:1.3.0"] }
+    build: { context: ., target: service, args: { MEMBER: popular }, tags: ["board${BOARD_NUMBER:-}/popular:1.4.0"] }
     # Drills (failure experiments) stop this service through a parent process.
     entrypoint: &below-a-parent [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment: *kafka-client
@@ -170,7 +170,7 @@ services:
   read-view:
     <<: *server
     image: board${BOARD_NUMBER:-}/read-view
-    build: { context: ., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.3.0"] }
+    build: { context: ., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.4.0"] }
     environment: *kafka-client
     volumes: [public-keys:/keys/public:ro, read-view-client:/secrets:ro]
     depends_on: { topics: *completed, valkey: *healthy, web-keys: *completed }
@@ -228,7 +228,7 @@ services:
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/keys.sh]
     image: board${BOARD_NUMBER:-}/web
-    build: { context: ., target: service, args: { MEMBER: web }, tags: ["board${BOARD_NUMBER:-}/web:1.3.0"] }
+    build: { context: ., target: service, args: { MEMBER: web }, tags: ["board${BOARD_NUMBER:-}/web:1.4.0"] }
     environment: &pages-environment
       DATABASE_URL: postgresql://web@postgres:5432/web
       PGPASSFILE: /passwords/web/pgpass
@@ -304,7 +304,7 @@ services:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/article
-    build: { context: ., target: service, args: { MEMBER: article }, tags: ["board${BOARD_NUMBER:-}/article:1.3.0"] }
+    build: { context: ., target: service, args: { MEMBER: article }, tags: ["board${BOARD_NUMBER:-}/article:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://article@postgres:5432/article
       PGPASSFILE: /passwords/article/pgpass
@@ -318,7 +318,7 @@ services:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/comment
-    build: { context: ., target: service, args: { MEMBER: comment }, tags: ["board${BOARD_NUMBER:-}/comment:1.3.0"] }
+    build: { context: ., target: service, args: { MEMBER: comment }, tags: ["board${BOARD_NUMBER:-}/comment:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://comment@postgres:5432/comment
       PGPASSFILE: /passwords/comment/pgpass
@@ -350,7 +350,7 @@ services:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/search
-    build: { context: ., target: service, args: { MEMBER: search }, tags: ["board${BOARD_NUMBER:-}/search:1.3.0"] }
+    build: { context: ., target: service, args: { MEMBER: search }, tags: ["board${BOARD_NUMBER:-}/search:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
       PGPASSFILE: /passwords/search/pgpass
@@ -391,7 +391,7 @@ services:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/notification
-    build: { context: ., target: service, args: { MEMBER: notification }, tags: ["board${BOARD_NUMBER:-}/notification:1.3.0"] }
+    build: { context: ., target: service, args: { MEMBER: notification }, tags: ["board${BOARD_NUMBER:-}/notification:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
       PGPASSFILE: /passwords/notification/pgpass

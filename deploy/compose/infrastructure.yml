@@ -106,7 +106,7 @@ services:
 
   valkey:
     <<: *ours
-    build: { context: ../.., target: valkey, tags: ["board${BOARD_NUMBER:-}/valkey:1.3.0"] }
+    build: { context: ../.., target: valkey, tags: ["board${BOARD_NUMBER:-}/valkey:1.4.0"] }
     image: board${BOARD_NUMBER:-}/valkey
     restart: unless-stopped
     command: >-
@@ -122,7 +122,7 @@ services:
   # Builds the broker's image, and copies scripts/ from it into volumes that the brokers and stores mount anyway.
   board-scripts:
     <<: *ours
-    build: { context: ../.., target: broker, tags: ["board${BOARD_NUMBER:-}/broker:1.3.0"] }
+    build: { context: ../.., target: broker, tags: ["board${BOARD_NUMBER:-}/broker:1.4.0"] }
     image: board${BOARD_NUMBER:-}/broker
     user: root
     entrypoint: [/opt/board/scripts/share.sh]

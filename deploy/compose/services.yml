@@ -19,7 +19,7 @@ services:
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/keys.sh]
     image: board${BOARD_NUMBER:-}/web
-    build: { context: ../.., target: service, args: { MEMBER: web }, tags: ["board${BOARD_NUMBER:-}/web:1.3.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: web }, tags: ["board${BOARD_NUMBER:-}/web:1.4.0"] }
     environment: &pages-environment
       DATABASE_URL: postgresql://web@postgres:5432/web
       PGPASSFILE: /passwords/web/pgpass
@@ -94,7 +94,7 @@ services:
     extends: { file: base.yml, service: service }
     command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/article
-    build: { context: ../.., target: service, args: { MEMBER: article }, tags: ["board${BOARD_NUMBER:-}/article:1.3.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: article }, tags: ["board${BOARD_NUMBER:-}/article:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://article@postgres:5432/article
       PGPASSFILE: /passwords/article/pgpass
@@ -132,7 +132,7 @@ services:
     extends: { file: base.yml, service: service }
     command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/comment
-    build: { context: ../.., target: service, args: { MEMBER: comment }, tags: ["board${BOARD_NUMBER:-}/comment:1.3.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: comment }, tags: ["board${BOARD_NUMBER:-}/comment:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://comment@postgres:5432/comment
       PGPASSFILE: /passwords/comment/pgpass
@@ -169,7 +169,7 @@ services:
   popular:
     <<: *server
     image: board${BOARD_NUMBER:-}/popular
-    build: { context: ../.., target: service, args: { MEMBER: popular }, tags: ["board${BOARD_NUMBER:-}/popular:1.3.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: popular }, tags: ["board${BOARD_NUMBER:-}/popular:1.4.0"] }
     entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     volumes:
       - public-keys:/keys/public:ro
@@ -199,7 +199,7 @@ services:
   read-view:
     <<: *server
     image: board${BOARD_NUMBER:-}/read-view
-    build: { context: ../.., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.3.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.4.0"] }
     volumes:
       - public-keys:/keys/public:ro
       - read-view-client:/secrets:ro
@@ -228,7 +228,7 @@ services:
     extends: { file: base.yml, service: service }
     command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/search
-    build: { context: ../.., target: service, args: { MEMBER: search }, tags: ["board${BOARD_NUMBER:-}/search:1.3.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: search }, tags: ["board${BOARD_NUMBER:-}/search:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
       PGPASSFILE: /passwords/search/pgpass
@@ -268,7 +268,7 @@ services:
     extends: { file: base.yml, service: service }
     command: [migrate, --no-input]
     image: board${BOARD_NUMBER:-}/notification
-    build: { context: ../.., target: service, args: { MEMBER: notification }, tags: ["board${BOARD_NUMBER:-}/notification:1.3.0"] }
+    build: { context: ../.., target: service, args: { MEMBER: notification }, tags: ["board${BOARD_NUMBER:-}/notification:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
       PGPASSFILE: /passwords/notification/pgpass

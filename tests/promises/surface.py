@@ -42,6 +42,7 @@ RELEASES = (
     "f20dd711",
     "ca077edd",
     "v1.3.0",
+    "v1.4.0",
 )
 TIMEOUT_SECONDS = 120
 VARIABLE = (

@@ -7,6 +7,6 @@ from tinykraft_wire.aliases import install
 
 from tinykraft._aliases import ALIASES
 
-__version__ = "1.3.0"
+__version__ = "1.4.0"
 
 install(ALIASES)  # Keeps the former import paths of renamed modules and names working.

@@ -4,6 +4,6 @@ from tinykraft_wire.aliases import install
 
 from board_cli._aliases import ALIASES
 
-__version__ = "1.3.0"
+__version__ = "1.4.0"
 
 install(ALIASES)  # Keeps the former import paths of renamed modules and names working.

@@ -12,6 +12,6 @@ It has no producer or consumer: finding leaders and retrying are left to the cal
 from tinykraft_wire._aliases import ALIASES
 from tinykraft_wire.aliases import install
 
-__version__ = "1.3.0"
+__version__ = "1.4.0"
 
 install(ALIASES)
