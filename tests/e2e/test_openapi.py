@@ -6,6 +6,7 @@ Its writes become events, so afterwards every consumer must have caught up, and 
 In the API, "boards" are the site's forums.
 """
 
+import json
 import os
 import subprocess
 import sys
@@ -30,14 +31,16 @@ EXAMPLES_PER_OPERATION = 5
 # Notification's only DELETEs switch off a mute or a follow, and a later GET reports that with 200 rather than 404.
 WITHOUT_USE_AFTER_FREE = "--exclude-checks=use_after_free"
 # The statuses that may answer a valid request are Schemathesis's defaults and 412, for the ETags that it makes up for If-Match.
+STATUSES = ["2xx", "3xx", "401", "403", "404", "409", "412", "429", "5xx"]
 # The routes that read a post or its comments may also answer 410, because an earlier request may have deleted the post.
-CONFIGURATION = r"""
+ROUTES_WITH_410 = r"/v1/(comments|threads|reports|saved)\b|GET .*/v1/articles/\{\w+\}(/comment-count|/\w+-comment)?$"
+CONFIGURATION = f"""
 [checks.positive_data_acceptance]
-expected-statuses = ["2xx", "3xx", "401", "403", "404", "409", "412", "429", "5xx"]
+expected-statuses = {json.dumps(STATUSES)}
 
 [[operations]]
-include-name-regex = '/v1/(comments|threads|reports|saved)\b|GET .*/v1/articles/\{\w+\}(/comment-count|/\w+-comment)?$'
-checks.positive_data_acceptance.expected-statuses = ["2xx", "3xx", "401", "403", "404", "409", "410", "412", "429", "5xx"]
+include-name-regex = '{ROUTES_WITH_410}'
+checks.positive_data_acceptance.expected-statuses = {json.dumps([*STATUSES, "410"])}
 """
 HOOKS = {"SCHEMATHESIS_HOOKS": "schemathesis_hooks", "PYTHONPATH": str(Path(__file__).parents[1] / "support")}
 
@@ -125,7 +128,7 @@ def test_every_response_of_the_one_address_conforms_to_the_joined_document(
     fuzzed_board: EmbeddedBoard, directory: Path, phases: str, examples: int
 ) -> None:
     """The caller is an ordinary member: the examples name real posts, which staff could hide or delete."""
-    fuzzed_board.post()
+    fuzzed_board.post(board_id=fuzzed_board.new_board())  # An earlier test may have reserved the seeded boards for staff.
     wait_until(lambda: "x-missing-services" not in fuzzed_board.page("/api/openapi.json"), "a document with every service")
     token = fuzzed_board.must("token", "api-member").strip()
     options = [f"--phases={phases}", f"--max-examples={examples}", WITHOUT_USE_AFTER_FREE]
