@@ -11,7 +11,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.rest import service_key
-from servicekit.rest.fields import IdField, IdInputField, TimeField
+from servicekit.rest.fields import IdField, IdInputField, StringField, TimeField
 from servicekit.rest.parsing import body_of, query_of
 
 from notification import block_changes, mail_queue, reports
@@ -62,8 +62,11 @@ class QueueOutput(serializers.Serializer[Any]):
 
 
 class MentionsQuery(serializers.Serializer[Any]):
-    texts = serializers.CharField(
-        max_length=TEXTS_PER_REQUEST * KEY_MAX, default="", help_text="Keys such as `comment:17`, separated by commas."
+    texts = StringField(
+        max_length=TEXTS_PER_REQUEST * KEY_MAX,
+        default="",
+        allow_blank=True,
+        help_text="Keys such as `comment:17`, separated by commas.",
     )
 
 

@@ -1,10 +1,13 @@
 """Tests of the OpenAPI document of web's REST API, and of the language of the API's errors."""
 
+import sys
 from pathlib import Path
 
 import pytest
 import yaml
 from django.core.management import call_command
+from drf_spectacular.drainage import get_override
+from jsonschema import Draft202012Validator
 
 
 def test_openapi_document_is_valid_and_lists_every_released_operation(tmp_path: Path) -> None:
@@ -35,6 +38,18 @@ def test_openapi_document_is_valid_and_lists_every_released_operation(tmp_path: 
         ("/v1/pictures/{picture_id}", "delete"): {"204", "default"},
     }
     assert released.items() <= served.items()
+
+
+def test_document_and_serializer_reject_the_same_blank_log_in_names() -> None:
+    from board_web.accounts.api import LogInInput, NameOrEmailField
+
+    documented = Draft202012Validator(get_override(NameOrEmailField, "field"))
+    whitespace = [character for character in map(chr, range(sys.maxunicode + 1)) if character.isspace()]
+    rejected = ["", *whitespace, "".join(whitespace), "김\x00"]
+    accepted = ["sora", "김소라", "\u3000김소라\t", "Сора", "sora@example.org", "\ufeff"]
+    for name in rejected + accepted:
+        assert documented.is_valid(name) is (name in accepted), repr(name)
+        assert LogInInput(data={"name": name, "password": "x"}).is_valid() is (name in accepted), repr(name)
 
 
 @pytest.mark.usefixtures("database")

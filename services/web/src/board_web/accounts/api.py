@@ -32,6 +32,9 @@ SCRIPT_LETTERS = (
 )
 _NEW_NAME = "|".join((NAME_PATTERN, *(f"^{letter}(?: ?{letter})*$" for letter in SCRIPT_LETTERS)))
 _ANY_SCRIPT = "[^ -~]"  # Any character that is not printable ASCII.
+_NAME_OR_EMAIL = f"{NAME_PATTERN}|^[!-~]+@[!-~¡-힣]+$|{_ANY_SCRIPT}"
+_WHITESPACE = r"[\u0009-\u000d\u001c-\u0020\u0085\u00a0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]"  # For `str.strip`.
+_NULL_OR_BLANK = rf"\u0000|^{_WHITESPACE}*$"  # DRF's CharField rejects these texts, although `_ANY_SCRIPT` may match them.
 
 
 @extend_schema_field({"type": "string", "minLength": NAME_MIN, "maxLength": NAME_MAX, "pattern": _NEW_NAME})
@@ -39,7 +42,7 @@ class NameField(serializers.CharField):
     """The name of a person; `names.parse_name` looks at it."""
 
 
-@extend_schema_field({"type": "string", "maxLength": EMAIL_MAX, "pattern": f"{NAME_PATTERN}|^[!-~]+@[!-~¡-힣]+$|{_ANY_SCRIPT}"})
+@extend_schema_field({"type": "string", "maxLength": EMAIL_MAX, "pattern": _NAME_OR_EMAIL, "not": {"pattern": _NULL_OR_BLANK}})
 class NameOrEmailField(serializers.CharField):
     """What somebody logs in with."""
 

@@ -3,12 +3,15 @@
 from typing import Any
 
 from rest_framework import serializers
+from servicekit.rest.fields import StringField
 
 from board_web.console.offsets.store import DAY_SECONDS
 
 
 class HistoryQuery(serializers.Serializer[Any]):
-    group = serializers.CharField(default="", allow_blank=True, trim_whitespace=False, help_text="Only the group with this id.")
+    group = StringField(
+        default="", allow_blank=True, trim_whitespace=False, help_text="Only the group with exactly this id. Empty means all."
+    )
     seconds = serializers.IntegerField(default=60, min_value=1, max_value=DAY_SECONDS, help_text="The length of the history.")
     partition = serializers.RegexField(
         r"^[\w.-]+-\d+$",
