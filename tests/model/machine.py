@@ -16,6 +16,8 @@ from model.steps import STEPS, Steps
 RULES_PER_EXAMPLE = 40
 # Only a bound: an example has about ten steps.
 EXAMPLES_PER_STEP_MAX = 20
+# The bound on the steps that a run adds to `count` while some kind of step has had nothing to do.
+EXTRA_STEPS_MAX = 1500
 # Hypothesis has no weights. So a drawn rule is taken with the probability of its weight divided by the largest.
 WEIGHT_SCALE = max(weight for _, weight in STEPS.values())
 
@@ -45,6 +47,10 @@ def take_random_steps(steps: Steps, kinds: Set[str], count: int, seed: int) -> N
     def rule_for(name: str) -> Callable[..., None]:
         def take(machine: RuleBasedStateMachine) -> None:
             if has_ended():
+                return
+            if len(run.steps) >= count + EXTRA_STEPS_MAX:
+                missing = ", ".join(sorted(kinds - run.counts.keys()))
+                failures.append(AssertionError(f"these kinds of step never had anything to do: {missing}"))
                 return
             is_overdue = len(run.steps) > count // 2 and name not in run.counts
             # After `count` steps, the others are only needed to give the missing kinds something to do.

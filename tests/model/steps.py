@@ -1011,7 +1011,7 @@ class Steps:
     @step(weight=2)
     def claim_import(self, pick: Random) -> None:
         """Somebody joins with the address of an imported author, and confirms it."""
-        text = choose(pick, [text for text in self.club.texts() if text.writer.is_imported and not text.post.is_deleted])
+        text = self._imported_text(pick, "claim_import")
         # A run ends only when it has taken this step, and a club is full for most of the time.
         if len(self.club.members) >= PEOPLE_MAX and "claim_import" in self.run.counts:
             raise NothingToDo
@@ -1021,12 +1021,25 @@ class Steps:
     @step(weight=2)
     def give_import(self, pick: Random) -> None:
         """Staff give an imported author's text to a member with another address."""
-        text = choose(pick, [text for text in self.club.texts() if text.writer.is_imported and not text.post.is_deleted])
+        text = self._imported_text(pick, "give_import")
         member = choose(pick, self._active())
         staff, is_allowed = self._actor(pick, lambda person: person.is_staff)
         self.run.wait_for_events()
         if self.run.attempt(staff, (f"/mod/authors/{text.writer.id}", {"member": member.id}), is_allowed=is_allowed):
             self._hand_over(text, member)
+
+    def _imported_text(self, pick: Random, kind: str) -> Post | Comment:
+        """Choose a text of an imported author. If there is none for the first step of this `kind`, import a thread.
+
+        A run ends only when it has taken each kind of step, and the next random import may be thousands of steps away.
+        """
+
+        def imported_texts() -> list[Post | Comment]:
+            return [text for text in self.club.texts() if text.writer.is_imported and not text.post.is_deleted]
+
+        if kind not in self.run.counts and not imported_texts():
+            self.import_thread(pick)
+        return choose(pick, imported_texts())
 
     def _hand_over(self, text: Post | Comment, member: Person) -> None:
         self.run.log(f"{member.name} gets {text.id}")
