@@ -114,3 +114,15 @@ def test_cutting_one_route_leaves_the_others_open(world: World) -> None:
 
 def test_connection_is_closed_at_once_if_the_target_is_not_listening(world: World) -> None:
     assert world.connect(world.nowhere).recv(1) == b""
+
+
+def test_stop_closes_a_connection_that_waits_for_a_cut_route() -> None:
+    proxies = Proxies()
+    with socket.create_server((HOST, 0)) as server:
+        port = proxies.add(1, 2, server.getsockname()[1])
+        proxies.start()
+        proxies.cut(1, 2)
+        with socket.create_connection((HOST, port), TIMEOUT_S) as near:
+            assert silent(near)
+            proxies.stop()
+            assert near.recv(1) == b""

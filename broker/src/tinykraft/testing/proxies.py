@@ -97,11 +97,16 @@ class Proxies:
                 task.cancel()
 
     async def _connected(self, route: _Route, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await route.open.wait()
+        # `stop` may cancel this task at any await, also while it waits for a cut route.
+        with contextlib.closing(writer):
+            await route.open.wait()
+            await self._forward(route, reader, writer)
+
+    async def _forward(self, route: _Route, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Connect to the route's target, and copy data in both directions until one side closes."""
         try:
             onward_reader, onward_writer = await asyncio.open_connection(HOST, route.target_port)
         except OSError:
-            writer.close()
             return
         pumps = [
             asyncio.create_task(self._pump(route, reader, onward_writer)),
@@ -112,7 +117,6 @@ class Proxies:
         finally:
             for pump in pumps:
                 pump.cancel()
-            writer.close()
             onward_writer.close()
 
     @staticmethod
