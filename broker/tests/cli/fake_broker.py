@@ -6,6 +6,8 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
+from tinykraft.testing.ports import free_ports
+
 Answer = Callable[[socket.socket], None]
 
 
@@ -35,6 +37,6 @@ def listening(answer: Answer) -> Iterator[str]:
 
 
 def free_address() -> str:
-    """Return an address on which nothing listens."""
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return f"127.0.0.1:{server.getsockname()[1]}"
+    """Return an address on which nothing listens. Its port is reserved, so that no other test or connection takes it."""
+    (port,) = free_ports(1)
+    return f"127.0.0.1:{port}"
