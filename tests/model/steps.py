@@ -1031,7 +1031,8 @@ class Steps:
     def _imported_text(self, pick: Random, kind: str) -> Post | Comment:
         """Choose a text of an imported author. If there is none for the first step of this `kind`, import a thread.
 
-        A run ends only when it has taken each kind of step, and the next random import may be thousands of steps away.
+        A run ends only when it has taken each kind of step, and the next random import may be thousands of steps away. That
+        import also needs room for a post, so in a full club the step has nothing to do until a post is deleted.
         """
 
         def imported_texts() -> list[Post | Comment]:
