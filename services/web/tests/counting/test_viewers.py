@@ -11,6 +11,7 @@ import pytest
 from board_web.counting import reading, valkey, viewers, writing
 from board_web.counting.importing import views_import
 from board_web.counting.models import Views
+from board_web.live import presence
 from board_web.republishing import ViewCounts
 from django.db import transaction
 from django.test import RequestFactory
@@ -180,3 +181,16 @@ def test_an_import_may_give_the_viewers_and_later_ones_are_added(client: Redis) 
     views_import([record | {"viewer_count": 3}])
     see(client, post, 1)
     assert last_counts() == (6, 4)
+
+
+def test_viewers_are_counted_while_a_page_is_open(client: Redis) -> None:
+    client.set(presence.KEY, "", ex=presence.TTL_SECONDS)
+    see(client, post_of_age(0), 1, 2)
+    assert last_counts() == (2, 2)
+
+
+@pytest.mark.parametrize("command", [("SET", ""), ("ZADD", 1, "board_web:viewers:1")], ids=["string", "sorted set"])
+def test_the_key_that_two_features_shared_in_1_4_0_has_no_effect(client: Redis, command: tuple[Any, ...]) -> None:
+    client.execute_command(command[0], "board_web:viewers", *command[1:])
+    see(client, post_of_age(0), 1, 2)
+    assert last_counts() == (2, 2)

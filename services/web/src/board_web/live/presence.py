@@ -11,7 +11,7 @@ from servicekit.runtime.valkey_async import client_for
 from board_web.live.feed import Feed
 
 # This key exists while any web process has a viewer, and a little longer.
-KEY = "board_web:viewers"
+KEY = "board_web:pages-open"
 RENEW_SECONDS, TTL_SECONDS = 5, 15
 
 
