@@ -2,7 +2,7 @@
 
 The originals went through the services and their consumers, so the copies in the owners' tables, the search index, the
 notifications and read-view's projection agree with each other. Views are not copied, and neither are popular's documents,
-although it would keep those of the last 33 days; `pages.popular_memory` measures their size.
+although it would keep those of the last 31 days; `pages.popular_memory` measures their size.
 The log has no events of the copies until `fill_log`. `./board seed --posts` places its copies in the same way, but leaves the
 projections to the consumers (ADR 0158).
 """

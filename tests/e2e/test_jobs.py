@@ -9,9 +9,7 @@ import json
 import re
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 from board_cli.clients import queues
@@ -36,7 +34,7 @@ def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, 
     board: EmbeddedBoard = request.getfixturevalue(kind)
     article_id = board.post("거짓 좋아요")["id"]  # "False likes"
     for user in range(20):
-        board.like(article_id, user + 1)
+        board.like(article_id, user + 2)  # Number 1 is the author, whose like earns no points.
 
     def like_counts() -> tuple[int, int | None]:
         """As read-view and popular show them."""
@@ -46,9 +44,9 @@ def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, 
     wait_until(lambda: like_counts() == (20, 20), "the likes in both projections")
     with Redis(host="127.0.0.1", port=board.layout.valkey_port, decode_responses=True) as valkey:
         corrupt_as_documented(board, article_id)
-        # "popular:live" names the projection's current copy. Its likes are kept per day, with the count at index 1.
+        # "popular:live" names the projection's current copy.
         key = f"popular:{valkey.get('popular:live')}:document:article:{article_id}"
-        corrupt(valkey, key, lambda likes: [day.__setitem__(1, 99) for day in likes.values()])
+        set_likes(valkey, key, 99)
         assert like_counts() == (99, 99)
         board.must("jobs")
         wait_until(lambda: like_counts() == (20, 20), "the counts of the origin")
@@ -72,8 +70,8 @@ def corrupt_as_documented(board: EmbeddedBoard, article_id: str) -> None:
     subprocess.run([sys.executable, "-c", line.replace("8006", str(board.layout.valkey_port)), article_id], check=True)
 
 
-def corrupt(valkey: Redis, key: str, change: Callable[[dict[str, Any]], object]) -> None:
+def set_likes(valkey: Redis, key: str, count: int) -> None:
     """Change the likes of a document behind the back of its service."""
     document = json.loads(str(valkey.get(key)))
-    change(document["likes"])
+    document["current"]["totals"]["likes"]["count"] = count
     valkey.set(key, json.dumps(document))

@@ -10,7 +10,7 @@ import sqlite3
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
-from datetime import datetime, timedelta
+from datetime import date, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +18,6 @@ import pytest
 import requests
 from board_cli.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
-from board_cli.verify.log_view import ZONE
 from confluent_kafka import OFFSET_END, TopicPartition
 from confluent_kafka.admin import AdminClient
 from log_faults import noticed
@@ -80,7 +79,8 @@ def write(board: EmbeddedBoard) -> None:
 
 def shown(board: EmbeddedBoard) -> dict[str, Any]:
     """The newest posts with their names and counts, and the popular lists of the past days."""
-    days = [(datetime.now(ZONE) - timedelta(days=ago)).date().isoformat() for ago in range(1, 7)]
+    today = date.fromisoformat(board.made("popular", "GET", "popular")["date"])
+    days = [(today - timedelta(days=ago)).isoformat() for ago in range(1, 7)]
     lists = {day: board.made("popular", "GET", "popular", date=day)["items"] for day in days}
     posts = board.made("read-view", "GET", "articles", page_size=100)["items"]
     # A republish gives each post a new last event.

@@ -79,8 +79,8 @@ def changed(valkey: "Redis", key: str, change: Any) -> Iterator[None]:
 
 @contextmanager
 def without_most_popular(valkey: "Redis") -> Iterator[None]:
-    """During the block, the top post is missing from the latest day's ranking of the popular service."""
-    index = max(str(key) for key in valkey.scan_iter("popular:*:index:day:*") if valkey.zcard(key))
+    """During the block, the top post is missing from the latest hour's sorted set of the popular service."""
+    index = max(str(key) for key in valkey.scan_iter("popular:*:index:current:*T*") if valkey.zcard(key))
     (member, points) = valkey.zrevrange(index, 0, 0, withscores=True)[0]
     valkey.zrem(index, member)
     try:

@@ -137,7 +137,7 @@ def change_the_score(reader: Reader, edit: str, rebuild: str, verify: str, curl:
     assert reader.run(rebuild).startswith("rebuilt popular from ")
     items = _ranking(reader, before["date"])  # The date is given, because midnight may have passed.
     scores = [item["score"] for item in items]
-    assert scores == [3 * item["like_count"] + 100 * item["comment_count"] + item["view_count"] for item in items]
+    assert scores == [3 * item["like_count"] + 100 * item["comment_count"] + item["viewer_count"] for item in items]
     assert scores == sorted(scores, reverse=True)
     assert [item["article_id"] for item in items] != [item["article_id"] for item in before["items"]]
     assert reader.run(verify).endswith("no difference\n")

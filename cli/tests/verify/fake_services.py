@@ -1,16 +1,17 @@
-"""In-memory fakes of four services' REST APIs, for the tests of `board verify`. They agree until a test changes one."""
+"""In-memory fakes of five services' REST APIs, for the tests of `board verify`. They agree until a test changes one."""
 
 import copy
 import json
 from datetime import datetime
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import requests
 from board_cli.clients.api import Board, Json, NoResponse, Refused
 from board_cli.verify import LogView
-from board_cli.verify.log_view import ZONE
 from popular import scoring
 
+ZONE = ZoneInfo("Pacific/Pago_Pago")
 NOW = datetime.now(ZONE).isoformat()
 
 
@@ -36,10 +37,10 @@ class FakeBoard(Board):
         self.list_source = "projection"
         self.source = dict.fromkeys(self.views, "projection")
         self.view_lists = {"1": ["3", "2", "1"]}
-        shown = {"rank": 1, "article_id": "3", "board_id": "1", "title": "title 3", "is_emptied": False}
+        shown = {"rank": 1, "article_id": "3", "board_id": "1", "title": "title 3"}
         shown |= {ranked.count_field: 0 for ranked in scoring.COUNTS}
-        self.popular = [shown | {"score": 13, "like_count": 2, "comment_count": 1, "view_count": 5}]
-        self.periods = {period: [self.popular[0] | {"score": 12, "viewer_count": 4}] for period in scoring.PERIODS}
+        self.popular = [shown | {"score": 12, "like_count": 2, "comment_count": 1, "view_count": 5, "viewer_count": 4}]
+        self.periods = {period: [self.popular[0].copy()] for period in scoring.PERIODS}
         self.silent = False
         # Articles that staff have hidden.
         self.hidden: set[str] = set()
@@ -122,10 +123,11 @@ class FakeBoard(Board):
                 ]
                 return page(views, query) | {"total": len(views), "pinned": [view for view in views if view["pinned"]]}
             case "popular", ["popular"] if "period" in query:
-                return {"items": self.periods[query["period"]]}
+                return {"items": self.periods[query["period"]], "may_be_stale": False}
             case "popular", ["popular"]:
-                today = query["date"] == datetime.now(ZONE).date().isoformat()
-                return {"items": self.popular if today else []}
+                return {"items": self.popular if NOW.startswith(query["date"]) else [], "may_be_stale": False}
+            case "web", ["site"]:
+                return {"time_zone": ZONE.key}
         raise AssertionError(f"{service} has no {path}")
 
 

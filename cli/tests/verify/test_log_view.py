@@ -1,12 +1,12 @@
 """Tests of `LogView`, the state and the popular lists that `board verify` computes from the event log by itself.
 
-`popular(day, size)` lists (article id, score) for the articles created on that day in Seoul. A like scores 3 points and a view 1,
-until the end of that day. An event's `subject` is its article's id. Its count is a total, so only the highest `version` matters.
+`popular(start, end, size)` lists (article id, score) for the articles created in that span. A like scores 3 and a viewer 1.
+An event's `subject` is its article's id. Its count is a total, so only the highest `version` matters.
 `Transacting` is a transactional producer.
 """
 
 import json
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -22,10 +22,9 @@ from popular import scoring
 from tinykraft.testing import BrokerThread
 from transacting import Transacting
 
-DAY = date(2026, 3, 1)
 CREATED_AT = datetime(2026, 3, 1, tzinfo=UTC)
-# 23:59:59 and 00:00:00 in Seoul.
-LAST_SECOND, NEXT_DAY = "2026-03-01T14:59:59.000Z", "2026-03-01T15:00:00.000Z"
+END = CREATED_AT + timedelta(days=1)
+NEXT_DAY = "2026-03-02T15:00:00.000Z"
 
 
 def event(kind: str, version: int, time: str = "2026-03-01T00:00:00.000Z", subject: str = "1", **data: Any) -> bytes:
@@ -61,15 +60,11 @@ def test_newest_version_wins_in_any_order_of_events() -> None:
     assert (view.events, view.unreadable) == (6, 0)
 
 
-def test_events_after_the_first_day_do_not_change_the_score() -> None:
-    view = view_of(created(), likes(5, 5, LAST_SECOND), likes(9, 9, NEXT_DAY), comments(1, 1, NEXT_DAY))
-    assert view.popular(DAY, 10) == [("1", 15)]
-    assert view.popular(date(2026, 3, 2), 10) == []
-
-
-def test_views_count_once_each_until_the_end_of_the_day() -> None:
-    seen = event("article.viewed", 1, LAST_SECOND, view_count=7), event("article.viewed", 2, NEXT_DAY, view_count=9)
-    assert view_of(created(), likes(1, 1), *reversed(seen)).popular(DAY, 10) == [("1", 10)]
+def test_a_span_has_the_articles_created_in_it_with_their_present_points() -> None:
+    view = view_of(created(), likes(5, 5), likes(9, 9, NEXT_DAY))
+    assert view.popular(CREATED_AT, END, 10) == [("1", 27)]
+    assert view.popular(CREATED_AT - timedelta(days=1), CREATED_AT, 10) == []
+    assert view.popular(CREATED_AT + timedelta(seconds=1), END, 10) == []
 
 
 def test_popular_list_is_sorted_limited_and_without_deleted_articles() -> None:
@@ -78,17 +73,17 @@ def test_popular_list_is_sorted_limited_and_without_deleted_articles() -> None:
     values.append(created("12", 2, "article.deleted"))
     # Pairs of articles have the same score, and the higher id comes first. Article 1 has no likes, and 12 is deleted.
     expected = [("11", 15), ("10", 15), ("9", 12), ("8", 12), ("7", 9), ("6", 9), ("5", 6), ("4", 6), ("3", 3), ("2", 3)]
-    assert view_of(*values).popular(DAY, 10) == expected
+    assert view_of(*values).popular(CREATED_AT, END, 10) == expected
 
 
 def test_a_hidden_article_is_in_no_list_until_it_is_shown_again() -> None:
     values = [created(), likes(1, 1), created(version=2, kind="article.hidden")]
-    assert view_of(*values).popular(DAY, 10) == []
-    assert view_of(*values, created(version=3, kind="article.updated")).popular(DAY, 10) == [("1", 3)]
+    assert view_of(*values).popular(CREATED_AT, END, 10) == []
+    assert view_of(*values, created(version=3, kind="article.updated")).popular(CREATED_AT, END, 10) == [("1", 3)]
 
 
 def test_unknown_event_types_are_skipped_and_malformed_events_counted() -> None:
-    bad = [None, b"", b"{", b"[]", event("article.liked", 1), event("comment.created", 1, "yesterday", comment_count=1)]
+    bad = [None, b"", b"{", b"[]", event("article.liked", 1), event("comment.created", 1, comment_count="many")]
     view = view_of(created(), event("article.pinned", 9), *bad)
     assert (view.events, view.unreadable) == (8, 6)
     assert view.articles["1"].version == 1
@@ -128,20 +123,21 @@ def test_unreachable_broker_is_reported(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 def test_popular_list_follows_a_changed_formula(monkeypatch: pytest.MonkeyPatch) -> None:
-    view = view_of(created("1"), likes(5, 1), created("2"), comments(1, 1, subject="2"))
-    assert view.popular(DAY, 10) == [("1", 15), ("2", 2)]
+    comment = event("comment.created", 1, subject="2", comment_count=1, comment_id="9", writer_id="ann")
+    view = view_of(created("1"), likes(5, 1), created("2"), comment)
+    assert view.popular(CREATED_AT, END, 10) == [("1", 15), ("2", 2)]
     monkeypatch.setattr(scoring, "score", lambda likes, comments, *others: comments / 2 - likes)
-    assert view.popular(DAY, 10) == [("2", 0.5)]
+    assert view.popular(CREATED_AT, END, 10) == [("2", 0.5)]
 
 
 def test_formula_that_fails_is_named_with_its_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(scoring, "score", lambda likes, comments, views, *others: likes / views)
     with pytest.raises(CliError, match=r"5 likes, 0 comments.* 0 views.*: division by zero; correct it in .*scoring\.py"):
-        view_of(created(), likes(5, 1)).popular(DAY, 10)
+        view_of(created(), likes(5, 1)).popular(CREATED_AT, END, 10)
 
 
 @pytest.mark.parametrize("step", [1, -1])
-def test_a_period_counts_people_other_than_the_author_on_any_day(step: int) -> None:
+def test_the_ranking_counts_people_other_than_the_author_on_any_day(step: int) -> None:
     values = [
         event("article.created", 1, board_id="7", created_at=CREATED_AT.isoformat(), writer_id="author"),
         event("article.likes-counted", 2, like_count=2, writer_id="author", liked_by_writer=True),
@@ -151,10 +147,9 @@ def test_a_period_counts_people_other_than_the_author_on_any_day(step: int) -> N
     for number, writer in enumerate(("author", "ann", "ann", "spammer"), start=1):
         values.append(event("comment.created", number, comment_count=number, comment_id=str(number), writer_id=writer))
     view = view_of(*values[::step])
-    assert view.popular_since(CREATED_AT, 10) == [("1", 2 * 3 + 2)]
-    assert view.popular_since(CREATED_AT + timedelta(seconds=1), 10) == []
+    assert view.popular(CREATED_AT, END, 10) == [("1", 2 * 3 + 2)]
     view.add(event("article.unliked", 4, NEXT_DAY, like_count=2, user_id="author"))
-    assert view.popular_since(CREATED_AT, 10) == [("1", 2 * 3 + 2)]
+    assert view.popular(CREATED_AT, END, 10) == [("1", 2 * 3 + 2)]
 
 
 @pytest.mark.parametrize(
@@ -166,19 +161,18 @@ def test_a_period_counts_people_other_than_the_author_on_any_day(step: int) -> N
         ({"view_count": 1}, 1),
     ],
 )
-def test_a_period_counts_viewers_or_estimates_them(views: dict[str, int], points: int) -> None:
+def test_the_ranking_counts_viewers_or_estimates_them(views: dict[str, int], points: int) -> None:
     view = view_of(created(), likes(2, 2), event("article.viewed", 2, **views), event("article.viewed", 1, view_count=1))
-    assert view.popular_since(CREATED_AT, 10) == [("1", 2 * 3 + points)]
-    assert view.popular(DAY, 10) == [("1", 2 * 3 + views["view_count"])]
+    assert view.popular(CREATED_AT, END, 10) == [("1", 2 * 3 + points)]
 
 
-def test_an_emptied_article_is_only_in_its_daily_list() -> None:
+def test_an_emptied_article_is_in_no_list() -> None:
     emptied = event("article.updated", 2, board_id="7", created_at=CREATED_AT.isoformat(), is_emptied=True)
     view = view_of(emptied, created(), likes(1, 1))
-    assert (view.popular(DAY, 10), view.popular_since(CREATED_AT, 10)) == ([("1", 3)], [])
+    assert view.popular(CREATED_AT, END, 10) == []
 
 
-def test_both_rankings_follow_an_added_count(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_ranking_follows_an_added_count(monkeypatch: pytest.MonkeyPatch) -> None:
     prints = scoring.RankedCount("prints", ("article.printed",), "print_count", "print_version")
     monkeypatch.setattr(scoring, "COUNTS", (*scoring.COUNTS, prints))
     monkeypatch.setattr(scoring, "score", lambda *counts: 5 * counts[-1])
@@ -187,5 +181,4 @@ def test_both_rankings_follow_an_added_count(monkeypatch: pytest.MonkeyPatch) ->
         event("article.printed", 1, print_count=2, print_version=1),
         event("article.printed", 1, NEXT_DAY, print_count=30, print_version=2),
     )
-    assert view.popular(DAY, 10) == [("1", 10)]
-    assert view.popular_since(CREATED_AT, 10) == [("1", 150)]
+    assert view.popular(CREATED_AT, END, 10) == [("1", 150)]

@@ -15,7 +15,6 @@ and get the header `redundant-from`, so that consumers can skip them.
 
 import json
 import threading
-from datetime import timedelta
 from io import StringIO
 from unittest.mock import Mock
 
@@ -144,26 +143,20 @@ def test_routine_republish_changes_no_version_and_makes_the_older_log_unnecessar
 
 
 @either_database
-def test_first_day_like_count_survives_a_truncated_and_a_lost_log(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The popular list ranks an article by the likes of its first day, so a republish must restate that count as well."""
-    first_day = now() - timedelta(days=2)
-    with monkeypatch.context() as patch:
-        patch.setattr(services, "now", lambda: first_day)
-        article_id = write()
-        like(article_id, 1, 2, 3)
+def test_the_like_count_survives_a_truncated_and_a_lost_log_as_one_event(stores: Stores) -> None:
+    article_id = write()
+    like(article_id, 1, 2, 3)
     like(article_id, 3, liked=False)
     like(article_id, 4, 5)
 
-    def counts(result: run.Result) -> list[tuple[bool, int, int]]:
-        """Return (is dated on the first day, version, count) for each like event of this republish."""
+    def counts(result: run.Result) -> list[tuple[int, int]]:
         found = [event for event in stores.events(result) if event.aggregate == "article-likes"]
-        return [(event.time == first_day, event.data["like_version"], event.data["like_count"]) for event in found]
+        return [(event.data["like_version"], event.data["like_count"]) for event in found]
 
     stores.cut_log(stores.republish(routine=True).begins)
-    assert counts(stores.republish(routine=True)) == [(True, 3, 3), (False, 6, 4)]
+    assert counts(stores.republish(routine=True)) == [(6, 4)]
     stores.lose_log()
-    # Without the log, the first day's count comes from the like rows, and the row of the withdrawn like is gone.
-    assert counts(stores.republish()) == [(True, 2, 2), (False, 6, 4)]
+    assert counts(stores.republish()) == [(6, 4)]
 
 
 @either_database

@@ -3,11 +3,12 @@
 A like scores three points. Days are those of Seoul, and today is 2026-03-03.
 """
 
-from datetime import date, datetime, timedelta
+from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
 import yaml
+from board_rules import site_zone
 from django.test import Client
 from event_histories import History
 from openapi_suite import served
@@ -19,8 +20,8 @@ WEIGHTS = {"like": 3, "comment": 2, "view": 1}
 
 
 @pytest.fixture
-def web(monkeypatch: pytest.MonkeyPatch) -> Client:
-    monkeypatch.setattr(selectors, "today", lambda: date(2026, 3, 3))
+def web(set_clock) -> Client:
+    set_clock(datetime.fromisoformat("2026-03-03T23:00+09:00"))
     return Client()
 
 
@@ -63,12 +64,11 @@ def test_item_has_its_date_and_its_present_totals(web: Client, feed) -> None:
     (item,) = web.get("/v1/popular?date=2026-03-01").json()["items"]
     assert datetime.fromisoformat(item["created_at"]) == history.created_at
     assert item["totals"].items() >= {"like_count": 1, "comment_count": 1, "view_count": 0}.items()
-    assert item["comment_count"] == 0
+    assert item["comment_count"] == 1
 
 
 @pytest.mark.parametrize(("query", "length"), [({}, 10), ({"limit": 1}, 1), ({"limit": 11}, 11), ({"limit": 100}, 12)])
-def test_limit_sets_the_length_of_a_list(web: Client, feed, monkeypatch, query: dict[str, int], length: int) -> None:
-    monkeypatch.setattr(selectors, "_now", lambda: datetime.fromisoformat("2026-03-04T00:00Z"))
+def test_limit_sets_the_length_of_a_list(web: Client, feed, query: dict[str, int], length: int) -> None:
     for number in range(100, 112):
         feed.deliver(*liked(number, "2026-03-03T12:00:00").events)
     for ranking in ({}, {"period": "7d"}):
@@ -86,6 +86,34 @@ def test_date_defaults_to_today(web: Client, feed) -> None:
     response = web.get("/v1/popular").json()
     assert response["date"] == "2026-03-03"
     assert [item["article_id"] for item in response["items"]] == ["100"]
+
+
+def test_today_begins_at_midnight_in_the_zone_that_web_has_announced(web: Client, feed, set_clock) -> None:
+    feed.deliver(*liked(100, "2026-03-03T12:00:00").events)  # In New York that is 22:00 on the 2nd.
+
+    def today_at(time: str) -> tuple[str, int]:
+        set_clock(datetime.fromisoformat(time))
+        body = web.get("/v1/popular").json()
+        return body["date"], len(body["items"])
+
+    assert today_at("2026-03-03T23:59:59.999+09:00") == ("2026-03-03", 1)
+    assert today_at("2026-03-04T00:00+09:00") == ("2026-03-04", 0)
+    site_zone.announce("America/New_York")
+    assert today_at("2026-03-02T23:59:59.999-05:00") == ("2026-03-02", 1)
+    assert today_at("2026-03-03T00:00-05:00") == ("2026-03-03", 0)
+
+
+def test_the_zone_outlasts_an_emptied_valkey_and_a_guessed_one_is_marked(web: Client, client, monkeypatch) -> None:
+    def today() -> tuple[str, bool]:
+        body = web.get("/v1/popular").json()
+        return body["date"], body["may_be_stale"]
+
+    site_zone.announce("Pacific/Kiritimati")
+    assert today() == ("2026-03-04", False)
+    client.flushall()
+    assert today() == ("2026-03-04", False)
+    monkeypatch.setattr(site_zone, "announced", site_zone.Announced())  # As after a restart.
+    assert today() == ("2026-03-03", True)
 
 
 def test_a_day_without_points_is_empty(web: Client) -> None:
@@ -124,8 +152,7 @@ def test_openapi_document_has_every_path(web: Client) -> None:
 
 
 @pytest.mark.parametrize("path", ["/v1/popular", "/v1/popular?period=7d"])
-def test_lagging_ranking_is_confirmed_and_filled_up(web: Client, feed, store, owners, monkeypatch, path: str) -> None:
-    monkeypatch.setattr(selectors, "_now", lambda: datetime.fromisoformat("2026-03-04T00:00Z"))
+def test_lagging_ranking_is_confirmed_and_filled_up(web: Client, feed, store, owners, path: str) -> None:
     histories = [liked(number, "2026-03-03T12:00:00") for number in range(112, 100, -1)]
     for history in histories:
         feed.deliver(*history.events)

@@ -5,7 +5,6 @@
 
 from copy import deepcopy
 from dataclasses import replace
-from datetime import datetime
 
 import pytest
 from board_cli.services import SERVICES
@@ -26,7 +25,7 @@ def test_event_updates_the_document_the_index_and_the_offset(client, feed, store
     feed.deliver(history.create(), history.like(), history.comment())
     found = contents(client, f"popular:{SHAPE}.1")
     # Ids are padded with zeros, so that ties sort by id. A like scores 3 and a comment 2.
-    assert found[":index:day:2026-03-01"] == [("0000000000000000100", 5.0)]
+    assert found[":index:current:2026-03-01"] == [("0000000000000000100", 5.0)]
     assert (found[":position:article-topic:0"], found[":position:comment-topic:0"]) == ("2", "1")
     assert store.documents("article", ["100"])[0]["content"]["title"] == "a title"
     assert int(client.get(f"popular:{SHAPE}.1:last-event-ms")) == int(history.now.timestamp() * 1000)
@@ -38,19 +37,9 @@ def test_a_comment_that_comes_before_its_article_counts_once_it_is_known(client,
     history.create()
     history.comment()
     feed.deliver(*history.comment_events)
-    assert ranked(store, "day:2026-03-01") == []
+    assert ranked(store, "current:2026-03-01") == []
     feed.deliver(*history.article_events)
-    assert ranked(store, "day:2026-03-01") == ["100"]
-
-
-def test_board_zone_setting_decides_an_articles_day(feed, store, settings) -> None:
-    history = History("100")
-    history.create(datetime.fromisoformat("2026-03-01T23:30:00+00:00"))
-    history.like()
-    settings.BOARD_ZONE = "America/New_York"
-    Feed(store).deliver(*history.events)
-    assert ranked(store, "day:2026-03-01") == ["100"]
-    assert ranked(store, "day:2026-03-02") == []
+    assert ranked(store, "current:2026-03-01") == ["100"]
 
 
 @pytest.mark.ci
@@ -82,8 +71,12 @@ def test_consumer_uses_the_services_group_and_topics() -> None:
     assert configured_projection().topics == consumers.group.topics == list(SERVICES["popular"].reads)
 
 
+def make_projection():
+    return consumers.PROJECTION
+
+
 def test_the_setting_projection_takes_precedence_over_the_app(settings, monkeypatch) -> None:
-    settings.PROJECTION = "popular.projection.make_projection"
+    settings.PROJECTION = f"{__name__}.make_projection"
     assert configured_projection() is consumers.PROJECTION
     other = replace(consumers.PROJECTION, shape=SHAPE + 1)
     monkeypatch.setattr(consumers, "PROJECTION", other)

@@ -1,8 +1,8 @@
-"""GET /v1/popular?period=, which ranks by present points, and counts different people other than the author."""
+"""The rule of every list of GET /v1/popular: present points, from different people other than the author."""
 
 import random
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from unittest.mock import Mock
 
 import pytest
@@ -13,7 +13,7 @@ from fake_owners import article_state
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
 from hypothesis import strategies as st
-from popular import daily, people, projection, selectors, tasks
+from popular import people, projection, selectors, tasks
 from reading_suite import Feed, ranked
 from servicekit.envelope import Envelope
 
@@ -22,13 +22,18 @@ DAY = timedelta(days=1)
 
 
 @pytest.fixture
-def listed(monkeypatch: pytest.MonkeyPatch):
-    """Return a function that gives the likers, commenters and viewers of each listed article, best first."""
+def listed(monkeypatch: pytest.MonkeyPatch, set_clock):
+    """Return a function that gives the likers, commenters and viewers of each listed article, best first.
+
+    Without a period it reads seven days, and checks that the list of the articles' day is the same.
+    """
     monkeypatch.setattr(selectors, "is_behind", lambda *_: False)
 
-    def read(period: str = "7d", at: datetime = BEGIN + 3 * DAY) -> dict[str, tuple[int, int, int]]:
-        monkeypatch.setattr(selectors, "_now", lambda: at.astimezone(UTC))
-        items = Client().get("/v1/popular", {"period": period}).json()["items"]
+    def read(period: str | None = None, at: datetime = BEGIN + 3 * DAY) -> dict[str, tuple[int, int, int]]:
+        set_clock(at)
+        items = Client().get("/v1/popular", {"period": period or "7d"}).json()["items"]
+        if period is None:
+            assert Client().get("/v1/popular", {"date": BEGIN.date()}).json()["items"] == items
         assert all(sum(term["points"] for term in item["explanation"]) == item["score"] for item in items)
         return {item["article_id"]: (item["like_count"], item["comment_count"], item["viewer_count"]) for item in items}
 
@@ -53,7 +58,6 @@ def test_each_person_counts_once_and_the_author_never(feed, listed) -> None:
         noisy.comment(writer_id=writer_id)
     feed.deliver(*liked.events, *noisy.events)
     assert list(listed().items()) == [("100", (1, 0, 0)), ("101", (0, 1, 0))]
-    assert [item["comment_count"] for item in selectors.daily_list(BEGIN.date()).items] == [6, 0]
 
 
 def test_reloading_earns_no_points_but_stays_in_the_view_counts(feed, listed) -> None:
@@ -66,7 +70,6 @@ def test_reloading_earns_no_points_but_stays_in_the_view_counts(feed, listed) ->
     assert list(listed().items()) == [("100", (5, 0, 5)), ("102", (0, 0, 1))]
     item = Client().get("/v1/popular?period=7d").json()["items"][1]
     assert (item["score"], item["view_count"], item["explanation"][2]["count"]) == (1, 24, 1)
-    assert [item["score"] for item in selectors.daily_list(BEGIN.date()).items] == [24, 24, 20]
 
 
 def test_without_a_number_of_viewers_views_count_up_to_the_likers_and_commenters(feed, listed) -> None:
@@ -86,14 +89,13 @@ def test_counted_viewers_are_not_estimated_even_if_there_are_none(feed, listed) 
     assert listed() == {"100": (1, 0, 0)}
 
 
-def test_emptied_article_is_in_no_period_until_it_is_written_again(feed, listed, store) -> None:
+def test_emptied_article_is_in_no_list_until_it_is_written_again(feed, listed, store) -> None:
     history = post()
     feed.deliver(*history.events, history.like(), history.update(title="[deleted]"))
     assert listed() == {"100": (1, 0, 0)}  # A title says nothing.
     feed.deliver(changed(history.update(), is_emptied=True))
     assert listed() == {}
     assert ranked(store, "current:2026-03-01") == []
-    assert [item["is_emptied"] for item in selectors.daily_list(BEGIN.date()).items] == [True]
     feed.deliver(history.update())
     assert listed() == {"100": (1, 0, 0)}
 
@@ -122,15 +124,15 @@ def test_points_come_and_go_after_midnight(feed, listed) -> None:
 
 @pytest.mark.parametrize(("period", "days"), [("24h", 1), ("7d", 7), ("30d", 30)])
 @pytest.mark.parametrize("created", ["2026-03-07T23:30-05:00", "2026-10-31T23:30-04:00"])
-def test_period_keeps_its_length_when_the_clocks_change(feed, listed, settings, monkeypatch, created, period, days) -> None:
-    settings.BOARD_ZONE = "America/New_York"
-    history = post(at=datetime.fromisoformat(created))
+def test_period_ends_exactly_also_when_the_clocks_change(feed, listed, set_clock, created, period, days) -> None:
+    created_at = datetime.fromisoformat(created)
+    history = post(id_of(created_at), created_at)
     feed.deliver(*history.events, history.like())
     end = history.created_at + days * DAY
-    monkeypatch.setattr(tasks, "today", lambda: daily.day_of(end, daily.board_zone()))
+    set_clock(end)
     tasks.prune()
-    assert list(listed(period, end)) == ["100"]
-    assert listed(period, end + timedelta(seconds=1)) == {}
+    assert list(listed(period, end)) == [history.article_id]
+    assert listed(period, end + timedelta(milliseconds=1)) == {}
 
 
 def test_articles_just_before_the_period_do_not_crowd_out_the_others(feed, listed) -> None:
@@ -230,14 +232,8 @@ def test_republished_count_that_names_nobody_keeps_the_authors_like_out(feed, li
 def test_deleted_article_is_not_listed_even_if_a_damaged_index_has_it(feed, listed, client) -> None:
     history = post()
     feed.deliver(*history.events, history.like())
-    (index,) = client.keys("*:index:current:*")
+    (index,) = client.keys("*:index:current:2026-03-01")
     scores = dict(client.zrange(index, 0, -1, withscores=True))
     feed.deliver(history.delete())
     client.zadd(index, scores)
     assert listed() == {}
-
-
-def test_the_released_function_gives_the_list_of_a_day(feed, listed) -> None:
-    history = post()
-    feed.deliver(*history.events, history.like())
-    assert [item["article_id"] for item in selectors.popular_list(BEGIN.date())] == ["100"]

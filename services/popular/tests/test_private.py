@@ -9,7 +9,7 @@ Setting `reading.site` changes the policy without notice.
 """
 
 import time
-from datetime import date
+from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -24,6 +24,7 @@ from django.urls import resolve
 from event_histories import BEGIN, History
 from peers.valkey import replicate, valkey
 from popular import selectors
+from popular.ranking import Span
 from private_reading import Reading, reading
 from reading_suite import Feed
 from redis import Redis
@@ -49,17 +50,15 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 
 
 @pytest.mark.ci
-def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, feed: Feed, monkeypatch) -> None:
+def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, feed: Feed) -> None:
     posts = {number: "1" if number < 13 else "2" for number in range(1, 40)}
     for number, board_id in posts.items():
         post = History(str(number), board_id)
         feed.deliver(post.create(), post.like())
     # All scores are equal, so higher ids rank first. Post 12 has moved to the private board, but its event has not arrived.
     reading.set(boards={1: EVERYBODY, 2: MEMBERS}, posts=posts | {12: "2"})
-    found = selectors.daily_list(date(2026, 3, 1), lease.scope(EVERYBODY)).items
+    found = selectors.best(Span(BEGIN, BEGIN + timedelta(days=1)), lease.scope(EVERYBODY)).items
     assert [(item["rank"], int(item["article_id"])) for item in found] == [(rank, 12 - rank) for rank in range(1, 11)]
-    monkeypatch.setattr(selectors, "_now", lambda: BEGIN)
-    assert selectors.period_list("30d", lease.scope(EVERYBODY)).items == [{**item, "viewer_count": 0} for item in found]
 
 
 def test_policy_change_applies_when_the_lease_expires_even_without_an_announcement(

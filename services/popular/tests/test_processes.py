@@ -33,7 +33,7 @@ def test_worker_applies_events_and_shuts_down_cleanly(
         wait_until(lambda: worker.ready().ok, "the worker ready")
         assert web.ready().ok
         publish(history.create(), history.like())
-        wait_until(lambda: "200" in ranked(store, "day:2026-03-01"), "the place in the list")
+        wait_until(lambda: "200" in ranked(store, "current:2026-03-01"), "the place in the list")
         assert requests.get(f"{web.url}/v1/popular", timeout=30).status_code == 200
     assert worker.process is None
 

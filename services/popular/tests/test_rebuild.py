@@ -36,13 +36,13 @@ def test_the_rebuilt_projection_equals_the_live_one(client, store, settings, boo
     assert output.getvalue().strip() == f"rebuilt popular from {len(events)} records"
     built = contents(client, f"popular:{SHAPE}.2")
     assert built == live
-    assert len(built[":index:day:2026-03-01"]) == 13  # Of the 15, one is deleted and one has no points.
+    assert len(built[":index:current:2026-03-01"]) == 13  # Of the 15, one is deleted and one has no points.
     assert contents(client, f"popular:{SHAPE}.1") == {}
     with consuming(make_consumer()):
         # The consumer continues in the rebuilt projection.
         publish(histories[0].like(BEGIN))
         wait_until_taken(store, len(events) + 1)
-    assert "100" in ranked(store, "day:2026-03-01")
+    assert "100" in ranked(store, "current:2026-03-01")
 
 
 @pytest.mark.ci

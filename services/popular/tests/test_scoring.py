@@ -3,14 +3,14 @@
 import math
 import runpy
 from dataclasses import replace
-from datetime import UTC, date, datetime
+from datetime import timedelta
 
 import pytest
 from board_events import article
 from django.apps import apps
 from django.test import Client
-from event_histories import History
-from popular import consumers, daily, scoring, selectors
+from event_histories import BEGIN, History
+from popular import consumers, scoring
 from popular.weights import explain
 from reading_suite import Feed
 
@@ -26,9 +26,9 @@ FORMULAS = {
 
 
 @pytest.mark.parametrize(("formula", "ranked_likes", "weights"), FORMULAS.values(), ids=FORMULAS)
-def test_ranking_and_weights_follow_the_formula(formula, ranked_likes, weights, feed, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ranking_and_weights_follow_the_formula(formula, ranked_likes, weights, feed, monkeypatch, set_clock) -> None:
     monkeypatch.setattr(scoring, "score", lambda likes, comments, views, *others: formula(likes, comments, views))
-    monkeypatch.setattr(selectors, "today", lambda: date(2026, 3, 1))
+    set_clock(BEGIN)
     for article_id, likes in enumerate((2, 0, 3, 1), start=100):
         history = History(str(article_id))
         history.create()
@@ -45,17 +45,18 @@ def test_ranking_and_weights_follow_the_formula(formula, ranked_likes, weights, 
         assert sum(term["points"] for term in item["explanation"]) == pytest.approx(item["score"])
 
 
-def test_a_declared_count_is_consumed_ranked_and_explained(store, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_declared_count_is_consumed_ranked_and_explained(store, monkeypatch, set_clock) -> None:
     votes = scoring.RankedCount("votes", (article.VOTED,), "voter_count", "vote_version")
     monkeypatch.setattr(scoring, "COUNTS", (*scoring.COUNTS[:3], votes))
     monkeypatch.setattr(scoring, "score", lambda likes, comments, views, votes: likes + votes * 5)
     # The handlers are registered when their module is imported.
     monkeypatch.setattr(apps.get_app_config("popular"), "projection", runpy.run_path(consumers.__file__)["PROJECTION"])
-    created = History("100").create(datetime.now(UTC))
+    created = History("100").create()
+    set_clock(BEGIN + timedelta(hours=1))
     voted = replace(created, type=article.VOTED, data={"article_id": "100", "voter_count": 2, "vote_version": 2})
     Feed(store).deliver(created, voted)
 
-    for query in ({"period": "24h"}, {"date": daily.day_of(created.time, daily.board_zone())}):
+    for query in ({"period": "24h"}, {}):
         (item,) = Client().get("/v1/popular", query).json()["items"]
         assert (item["score"], item["explanation"][-1]) == (10, {"name": "votes", "count": 2, "weight": 5, "points": 10})
 

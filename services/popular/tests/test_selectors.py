@@ -1,10 +1,9 @@
 """Reading a day's ten best articles from a real Valkey.
 
-An article is ranked only on its day of creation (in Seoul), with 3 points for each like of that day, 2 for a comment and 1 for a
-view.
+A like is worth 3 points, a commenter 2 and a viewer 1. Days are those of Seoul.
 """
 
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -27,12 +26,16 @@ def article(number: int, likes: int, day: int = 1) -> History:
     history = History(str(number))
     history.create(seoul(day, "09:00:00"), title=f"글 {number}")
     for user in range(likes):
-        history.like(seoul(day, "12:00:00"), user_id=str(user + 1))
+        history.like(seoul(day, "12:00:00"), user_id=str(user + 10))
     return history
 
 
-def ranked(day: date = DAY) -> list[str]:
-    return [item["article_id"] for item in selectors.daily_list(day).items]
+def items(day: date = DAY, zone: ZoneInfo = SEOUL) -> list[dict]:
+    return selectors.best(selectors.span_of_day(day, zone)).items
+
+
+def ranked(day: date = DAY, zone: ZoneInfo = SEOUL) -> list[str]:
+    return [item["article_id"] for item in items(day, zone)]
 
 
 def test_item_has_the_score_and_the_counts_behind_it(feed) -> None:
@@ -40,7 +43,7 @@ def test_item_has_the_score_and_the_counts_behind_it(feed) -> None:
     history.comment(seoul(1, "13:00:00"))
     history.view(seoul(1, "13:00:00"))
     feed.deliver(*history.events)
-    (item,) = selectors.daily_list(DAY).items
+    (item,) = items()
     expected = {
         "rank": 1,
         "article_id": "100",
@@ -61,51 +64,53 @@ def test_highest_score_comes_first_and_ties_go_to_the_newer_article(feed) -> Non
     assert ranked() == ["101", "100", "9"]
 
 
-def test_unlike_after_midnight_does_not_change_the_top_ten(feed) -> None:
-    """Number 11 has one point less than number 10, so the unlike would swap them if it counted."""
+def test_an_unlike_on_a_later_day_changes_the_top_ten(feed) -> None:
     articles = {number: article(number, 20 - number) for number in range(1, 13)}
     articles[11].comment(seoul(1, "13:00:00"))  # 27 + 2 points: one less than number 10 has
     for history in articles.values():
         feed.deliver(*history.events)
     assert ranked() == [str(number) for number in range(1, 11)]
     feed.deliver(articles[10].unlike(seoul(2, "00:00:00")))
-    assert ranked() == [str(number) for number in range(1, 11)]
-
-
-@pytest.mark.ci
-def test_an_unlike_of_number_10_at_the_last_second_counts(feed) -> None:
-    articles = {number: article(number, 20 - number) for number in range(1, 13)}
-    articles[11].comment(seoul(1, "13:00:00"))
-    for history in articles.values():
-        feed.deliver(*history.events)
-    feed.deliver(articles[10].unlike(seoul(1, "23:59:59")))
     assert ranked() == [*(str(number) for number in range(1, 10)), "11"]
 
 
-def test_an_article_belongs_to_the_day_it_was_created_on(feed) -> None:
-    last, first = History("100"), History("101")
-    last.create(seoul(1, "23:59:59"))
-    first.create(seoul(2, "00:00:00"))
-    for history in (last, first):
-        history.like(history.now)
-        feed.deliver(*history.events)
-    assert ranked(DAY) == ["100"]
-    assert ranked(date(2026, 3, 2)) == ["101"]
+@pytest.mark.parametrize(
+    ("zone", "midnight", "next_midnight"),
+    [
+        ("Asia/Seoul", "2026-03-01T00:00+09:00", "2026-03-02T00:00+09:00"),
+        ("Asia/Kathmandu", "2026-03-01T00:00+05:45", "2026-03-02T00:00+05:45"),
+        ("Pacific/Kiritimati", "2026-03-01T00:00+14:00", "2026-03-02T00:00+14:00"),
+        ("America/New_York", "2026-11-01T00:00-04:00", "2026-11-02T00:00-05:00"),  # The day has 25 hours.
+        ("America/New_York", "2026-03-08T00:00-05:00", "2026-03-09T00:00-04:00"),  # It has 23.
+        ("America/Santiago", "2026-09-06T01:00-03:00", "2026-09-07T00:00-03:00"),  # The clocks skip midnight.
+        ("Australia/Lord_Howe", "2026-04-05T00:00+11:00", "2026-04-06T00:00+10:30"),  # It has 24 hours and a half.
+    ],
+)
+def test_an_article_belongs_to_the_day_it_was_created_on(feed, zone: str, midnight: str, next_midnight: str) -> None:
+    start, end, moment = datetime.fromisoformat(midnight), datetime.fromisoformat(next_midnight), timedelta(milliseconds=1)
+    for number, time in enumerate((start - moment, start, end - moment, end), start=100):
+        history = History(str(number))
+        feed.deliver(history.create(time), history.like())
+    days = [start.date() + timedelta(days=offset) for offset in (-1, 0, 1)]
+    assert [ranked(day, ZoneInfo(zone)) for day in days] == [["100"], ["102", "101"], ["103"]]
 
 
-def test_a_late_comment_event_of_the_day_still_counts(feed) -> None:
-    """The event's own time counts, even if it was delayed past midnight or for a week."""
-    history = article(100, 1)
-    late = history.comment(seoul(1, "23:59:59"))
-    feed.deliver(*history.article_events, article(101, 1, day=8).create(), late)
-    assert [(item["article_id"], item["score"]) for item in selectors.daily_list(DAY).items] == [("100", 5)]
+def test_better_articles_of_the_days_before_and_after_do_not_crowd_out_the_list(feed, monkeypatch) -> None:
+    """They are of the same days in UTC."""
+    monkeypatch.setattr(selectors, "CANDIDATES_MAX", selectors.SIZE)
+    for number in range(100, 130):
+        history = History(str(number))
+        created = history.create(seoul(1, "23:59:59") if number % 2 else seoul(3, "00:00:00"))
+        feed.deliver(created, history.like(), history.comment())
+    feed.deliver(*article(99, 1, day=2).events)
+    assert ranked(date(2026, 3, 2)) == ["99"]
 
 
 def test_title_edited_on_a_later_day_is_shown(feed) -> None:
     history = article(100, 1)
     history.update(seoul(4, "09:00:00"), title="새 제목")
     feed.deliver(*history.events)
-    assert [item["title"] for item in selectors.daily_list(DAY).items] == ["새 제목"]
+    assert [item["title"] for item in items()] == ["새 제목"]
 
 
 def test_next_article_moves_up_when_one_is_deleted(feed) -> None:
@@ -115,7 +120,7 @@ def test_next_article_moves_up_when_one_is_deleted(feed) -> None:
     assert ranked() == [str(number) for number in range(11, 1, -1)]
     feed.deliver(articles[10].delete(seoul(3, "09:00:00")))
     assert ranked() == [str(number) for number in range(10, 0, -1)]
-    assert [item["rank"] for item in selectors.daily_list(DAY).items] == list(range(1, 11))
+    assert [item["rank"] for item in items()] == list(range(1, 11))
 
 
 @pytest.mark.parametrize("damaged", ["", "no json"])
@@ -123,29 +128,21 @@ def test_corrupt_document_is_skipped(feed, client, damaged: str) -> None:
     first, second = article(100, 2), article(101, 1)
     feed.deliver(*first.events, *second.events)
     client.set(f"popular:{SHAPE}.1:document:article:100", damaged)
-    assert [(item["rank"], item["article_id"]) for item in selectors.daily_list(DAY).items] == [(1, "101")]
+    assert [(item["rank"], item["article_id"]) for item in items()] == [(1, "101")]
 
 
-def test_today_uses_the_boards_time_zone(settings) -> None:
-    for zone in ("Pacific/Kiritimati", "Pacific/Pago_Pago"):
-        settings.BOARD_ZONE = zone
-        before = datetime.now(UTC)
-        assert before.astimezone(ZoneInfo(zone)).date() <= selectors.today()
-        assert selectors.today() <= datetime.now(UTC).astimezone(ZoneInfo(zone)).date()
-
-
-def test_parse_day_accepts_only_iso_dates_of_the_last_seven_days(monkeypatch) -> None:
-    monkeypatch.setattr(selectors, "today", lambda: DAY)
-    assert selectors.parse_day(None) == DAY
+def test_parse_day_accepts_only_iso_dates_of_the_last_seven_days(set_clock) -> None:
+    set_clock(seoul(1, "00:00:00"))
+    assert selectors.parse_day(None, SEOUL) == DAY
     for days_ago in range(7):
         day = DAY - timedelta(days=days_ago)
-        assert selectors.parse_day(day.isoformat()) == day
+        assert selectors.parse_day(day.isoformat(), SEOUL) == day
     for text in ("2026-03-02", "2026-02-22"):
         with pytest.raises(NotFound, match="2026-02-23 to 2026-03-01"):
-            selectors.parse_day(text)
+            selectors.parse_day(text, SEOUL)
     for text in ("yesterday", "", "20260301", "2026-W09-7", "2026-02-30", "2026-03-01T00:00", "\x00"):
         with pytest.raises(BadInput) as caught:
-            selectors.parse_day(text)
+            selectors.parse_day(text, SEOUL)
         assert caught.value.field == "date"
 
 
@@ -153,7 +150,7 @@ def test_valkey_outage_raises_unavailable(tmp_path, settings) -> None:
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url
         selectors._store.cache_clear()
-        assert selectors.daily_list(DAY).items == []
+        assert items() == []
         server.kill()
         with pytest.raises(Unavailable):
-            selectors.daily_list(DAY)
+            items()

@@ -7,7 +7,6 @@ one republish, or all.
 """
 
 import uuid
-from datetime import timedelta
 
 import pytest
 from board_web.accounts import services, standing
@@ -31,10 +30,9 @@ def summaries(events: list[Envelope]) -> set[tuple[object, ...]]:
 
 
 def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: Stores) -> None:
-    first_day = (now() - timedelta(days=2)).replace(microsecond=0)
     # Before the backup: one account, and post 7 with two imported totals (3, then 5) and one live view.
     kept_account = services.account_ensure(name="민지", is_staff=False)
-    views_import([{"article_id": "7", "view_count": count, "counted_at": first_day} for count in (3, 5)])
+    views_import([{"article_id": "7", "view_count": count, "counted_at": now()} for count in (3, 5)])
     add_views(7, 1)
     stores.send()
     backup = stores.copy_database()
@@ -50,12 +48,12 @@ def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: S
     result = stores.republish()
     assert (result.deleted, stores.fault(), stores.lacks()) == (1, "", [])
     # The tuples are (type, id, version, view count). The present state is republished with a version above the log's last one,
-    # so that consumers accept it: 3 for the account, and 5 for post 7, which has 5 imported views and 1 live one. Post 7's last
-    # imported total keeps its own event. The backup has no views of post 8, so its count is set to 0.
+    # so that consumers accept it: 3 for the account, and 5 for post 7, which has 5 imported views and 1 live one.
+    # The backup has no views of post 8, so its count is set to 0.
     account_events = {("user.created", kept_account.id, 3, None), ("user.updated", kept_account.id, 3, None)}
-    view_events = {("article.viewed", 7, 2, 5), ("article.viewed", 7, 5, 6), ("article.viewed", 8, 2, 0)}
-    # The lost account is deleted. It and post 8's lost views are not in the database, so a later republish omits these events.
-    only_in_the_log = {("user.deleted", lost_account.id, 2, None), ("article.viewed", 8, 1, 2)}
+    view_events = {("article.viewed", 7, 5, 6), ("article.viewed", 8, 2, 0)}
+    # The lost account is deleted. It is not in the database, so a later republish omits that event.
+    only_in_the_log = {("user.deleted", lost_account.id, 2, None)}
     assert summaries(stores.events(result)) == account_events | view_events | only_in_the_log
 
     # Now the log is lost, and is filled again from the database.
@@ -64,13 +62,3 @@ def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: S
     stores.republish()
     new_log = stores.events()
     assert summaries(new_log) == account_events | view_events
-    assert [event.data["view_count"] for event in new_log if event.time == first_day] == [5]
-
-
-def test_a_clock_that_was_set_back_moves_no_count_to_an_earlier_day(stores):
-    # Counts with times in the future, as after the clock was set back.
-    first_day = (now() + timedelta(days=1)).replace(microsecond=0)
-    later = first_day + timedelta(days=2)
-    views_import([{"article_id": "7", "view_count": count, "counted_at": at} for count, at in ((3, first_day), (5, later))])
-    stores.send()
-    assert {(event.data["view_count"], event.time) for event in stores.events(stores.republish())} == {(3, first_day), (5, later)}

@@ -6,6 +6,7 @@ An error status raises `Refused` with the service's message. After `NoResponse`,
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import requests
 
@@ -84,6 +85,10 @@ class Board:
             self._key = key
             return send(headers=headers | {SERVICE_KEY_HEADER: key})
         return response
+
+    def time_zone(self) -> ZoneInfo:
+        """Return the site's time zone, whose midnight begins a day of the popular posts."""
+        return ZoneInfo(self.call("web", "GET", "site").json()["time_zone"])
 
     def find(self, service: str, path: str, *, by: str | None = None, **query: str) -> requests.Response | None:
         """Send a GET. Return None if the status is 404 or 410."""

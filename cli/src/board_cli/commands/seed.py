@@ -35,7 +35,6 @@ from board_cli.sample.texts import names
 from board_cli.services import BUILT_IN_GROUPS, SERVICES
 from board_cli.terminal import Terminal
 from board_cli.upkeep.bulk_seed import import_copies, require_disk_space
-from board_cli.verify.log_view import ZONE
 from board_cli.waiting import StallTimeout, wait_until
 
 # Both timeouts count the time without progress.
@@ -80,13 +79,13 @@ def _seed(layout: Layout, board: Board, posts: int, progress: Progress) -> str:
             staff_login = pool.submit(log_in, layout, STAFF, staff=True, sample=True)
         people = list(members_login.result())
         (staff,) = staff_login.result()
-        boards = board.boards()
+        boards, zone = board.boards(), board.time_zone()
     except (Refused, NoResponse) as error:
         raise CliError(f"seeding stopped: {error}") from error
 
     def sample() -> History:
         crowd = SMALL_CROWD if posts < POSTS else CROWD
-        return generate(people, staff, boards, datetime.now(ZONE), count=min(posts, POSTS), crowd=crowd)
+        return generate(people, staff, boards, datetime.now(zone), count=min(posts, POSTS), crowd=crowd)
 
     comments = 0
     if posts > POSTS:

@@ -20,7 +20,6 @@ CROWDED, CROWD = "lunch", 500  # The "crowded" post gets a very long thread: the
 CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"  # "What did you have for lunch? Leave a note"
 COMMENTS_MEAN, LIKES_MEAN = 3.0, 4.0
 SILENT = (8, 40)  # The range of an average post's number of readers who neither like nor comment.
-FIRST_DAY_SHARE = (0.6, 0.9)  # The range of the share of a post's views that fall on its first day.
 NOTICES = "notice"  # The board on which only staff writes.
 FREE_TALK = "free"  # This board takes the posts of any sample board that does not exist.
 DEPTH_MAX = 5  # The deepest nesting of replies.
@@ -51,7 +50,6 @@ def generate(
     """Generate the data. `people`, `staff`: user ids; `boards`: slug -> id; `now`: in the users' time zone."""
     rng = random.Random(SEED)
     history = History([], [], [])
-    zone = now.tzinfo
     # Python adds durations to the wall clock, which jumps with daylight saving time unless the offset is fixed.
     now = now.astimezone(timezone(now.utcoffset() or timedelta()))
     today = _times_of_today(now, min(count, TODAY_POSTS))
@@ -81,20 +79,10 @@ def generate(
         history.comments.extend(thread)
         participants = {like["user_id"] for like in article["likes"]} | {comment["writer_id"] for comment in thread}
         readers = len(participants) + int(fame * rng.uniform(*SILENT))
-        history.views.extend(_views(article["id"], time.astimezone(zone), now, readers, rng))
+        if readers:  # One of them is the author.
+            counts = {"view_count": readers, "viewer_count": readers - 1}
+            history.views.append({"article_id": article["id"], **counts, "counted_at": now.isoformat()})
     return history
-
-
-def _views(article_id: str, written_at: datetime, now: datetime, total: int, rng: random.Random) -> list[Record]:
-    """Return the view counts at the end of the article's first day, and now. One of the views is the author's."""
-    midnight = written_at.replace(hour=23, minute=59, second=59, microsecond=0)
-    first_day = int(total * rng.uniform(*FIRST_DAY_SHARE))
-    counts = [(first_day, midnight), (total, now)] if midnight < now else [(total, now)]
-    return [
-        {"article_id": article_id, "view_count": count, "viewer_count": count - 1, "counted_at": time.isoformat()}
-        for count, time in counts
-        if count > 0
-    ]
 
 
 def _titles(rng: random.Random, count: int) -> list[tuple[Template, str]]:
@@ -163,7 +151,7 @@ def _time(rng: random.Random, now: datetime) -> datetime:
 def _times_of_today(now: datetime, count: int) -> list[datetime]:
     """Spread times evenly over the part of the current quarter of an hour that has passed.
 
-    The board may have been started with another zone than this command, but in every zone a day begins on a quarter of an hour.
+    Staff may choose another time zone later, but in every zone a day begins on a quarter of an hour.
     """
     begin = now.replace(minute=now.minute // 15 * 15, second=0, microsecond=0)
     step_ms = (now - begin) // timedelta(milliseconds=1) // (count + 1)

@@ -1,4 +1,4 @@
-"""Who likes an article and who has commented on it, according to the log. The ranking of a period counts these people."""
+"""Who likes an article and who has commented on it, according to the log. The ranking counts these people."""
 
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple

@@ -4,9 +4,9 @@ The ledger is the load generator's record of its writes. The owning services, ar
 read-view and popular have projections of their events. `Board` is the REST client for all of them.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, time, timedelta
 from itertools import takewhile
 
 from rich.progress import Progress
@@ -15,7 +15,7 @@ from board_cli.clients.api import Board, Json, is_emptied
 from board_cli.sample.ledger import Entry
 from board_cli.verify import excerpts
 from board_cli.verify.delays import EVICTED, Delayed
-from board_cli.verify.log_view import ZONE, LogArticle, LogView
+from board_cli.verify.log_view import LogView
 from board_cli.verify.owners import OwnerData
 from board_cli.verify.removals import Removals
 
@@ -201,43 +201,38 @@ def compare_popular(board: Board, log: LogView, differences: Differences) -> Non
     """Check the popular lists of the last days and of the periods against the log. Raises Delayed if one is not final."""
     from popular import scoring  # noqa: PLC0415 - a mistake in that edited file must break no other command
 
-    count_fields = [ranked.count_field for ranked in scoring.COUNTS]
+    def fetch(what: str, **query: str) -> list[Json]:
+        ranking = board.call("popular", "GET", "popular", None, **query).json()
+        if ranking["may_be_stale"]:
+            raise Delayed(f"popular's list of {what} is not up to date yet")
+        return list(ranking["items"])
 
-    def daily_fields(article: LogArticle) -> Json:
-        return dict(zip(count_fields, article.first_day_counts(), strict=True))
-
-    def period_fields(article: LogArticle) -> Json:
-        counts = dict(zip(count_fields, article.present_counts(), strict=True))
-        return {**counts, "viewer_count": counts["view_count"], "view_count": article.view_count()}
-
-    def compare_items(what: str, items: list[Json], fields_of: Callable[[LogArticle], Json]) -> None:
+    def compare(what: str, expected_scores: list[tuple[str, float]], items: list[Json]) -> None:
+        differences.expect(f"popular, list of {what}", expected_scores, _scores(items))
         for rank, item in enumerate(items, start=1):
             article = log.articles.get(item["article_id"])
             if article is None:  # The comparison of the whole list has already reported this item.
                 continue
-            expected = {"rank": rank, "board_id": article.board_id, "title": article.title, "is_emptied": article.is_emptied}
-            for name, value in (expected | fields_of(article)).items():
-                differences.expect(f"{what}, article {article.article_id}, {name}", value, item.get(name))
+            counts = {ranked.count_field: count for ranked, count in zip(scoring.COUNTS, article.ranked_counts(), strict=True)}
+            counts |= {"viewer_count": counts["view_count"], "view_count": article.totals["views"].count}
+            for name, value in {"rank": rank, "board_id": article.board_id, "title": article.title, **counts}.items():
+                differences.expect(f"popular, list of {what}, article {article.article_id}, {name}", value, item.get(name))
 
-    today = datetime.now(ZONE).date()
+    zone = board.time_zone()
+    last_midnight = datetime.combine(datetime.now(zone), time.min, zone)
     for days_ago in range(POPULAR_DAYS):
-        day = today - timedelta(days=days_ago)
-        items = board.call("popular", "GET", "popular", None, date=day.isoformat()).json()["items"]
-        differences.expect(f"popular, list of {day}", log.popular(day, POPULAR_SIZE), _scores(items))
-        compare_items(f"popular, list of {day}", items, daily_fields)
+        start = last_midnight - timedelta(days=days_ago)
+        day = start.date().isoformat()
+        compare(day, log.popular(start, start + timedelta(days=1), POPULAR_SIZE), fetch(day, date=day))
 
     for period, length in scoring.PERIODS.items():
         asked_at = datetime.now(UTC)
-        ranking = board.call("popular", "GET", "popular", None, period=period).json()
+        items = fetch(period, period=period)
         answered_at = datetime.now(UTC)
-        if ranking.get("may_be_stale"):
-            raise Delayed(f"popular's list of {period} is not up to date yet")
-        scores = _scores(ranking["items"])
-        expected = log.popular_since(asked_at - length, POPULAR_SIZE)
-        if expected != scores:  # An article may have become too old during the request.
-            expected = log.popular_since(answered_at - length, POPULAR_SIZE)
-        differences.expect(f"popular, list of {period}", expected, scores)
-        compare_items(f"popular, list of {period}", ranking["items"], period_fields)
+        expected = log.popular(asked_at - length, asked_at, POPULAR_SIZE)
+        if expected != _scores(items):  # An article may have become too old during the request.
+            expected = log.popular(answered_at - length, answered_at, POPULAR_SIZE)
+        compare(period, expected, items)
 
 
 def _scores(items: list[Json]) -> list[tuple[str, float]]:

@@ -1,13 +1,12 @@
-"""Replays the whole event log for `board verify`, to get the latest state of each article and its counts for each day."""
+"""Replays the whole event log for `board verify`, to get the latest state of each article and its counts."""
 
 import json
-import os
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, date, datetime
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
-from zoneinfo import ZoneInfo
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 from tinykraft_wire.client.closing import close_consumer
@@ -28,7 +27,6 @@ BATCH = 1000
 BATCH_SECONDS = 0.1  # consume() waits this long for a full batch; shorter than TIMEOUT_SECONDS, the limit without any record.
 # What a consumer reports for a damaged batch. _NOT_IMPLEMENTED stands for an unknown magic byte.
 DAMAGE_ERRORS = (KafkaError._BAD_MSG, KafkaError._BAD_COMPRESSION, KafkaError._NOT_IMPLEMENTED, KafkaError.INVALID_MSG)
-ZONE = ZoneInfo(os.environ.get("BOARD_ZONE") or "Asia/Seoul")
 
 # After these events an article is in no list; a newer article.updated restores a hidden one.
 GONE_TYPES = ("article.deleted", "article.hidden")
@@ -54,62 +52,37 @@ class LogArticle:
     title: str = ""
     version: int = 0
     deleted: bool = False
-    created_day: date | None = None
     likes: Count = field(default_factory=Count)
     comments: Count = field(default_factory=Count)
-    likes_by_day: dict[date, Count] = field(default_factory=dict)
-    comments_by_day: dict[date, Count] = field(default_factory=dict)
-    views_by_day: dict[date, Count] = field(default_factory=dict)
     created_at: datetime | None = None
     writer_id: str | None = None
     people: People = field(default_factory=People)
     is_emptied: bool = False
     viewers: Count | None = None  # None if no event has their number.
-    daily_counts: dict[str, dict[date, Count]] = field(init=False)  # By the name of each ranked count.
+    totals: defaultdict[str, Count] = field(default_factory=lambda: defaultdict(Count))  # By the name of each ranked count.
 
-    def __post_init__(self) -> None:
-        # Released programs read these three through the fields above. Any other count is added with its first event.
-        self.daily_counts = {"likes": self.likes_by_day, "comments": self.comments_by_day, "views": self.views_by_day}
-
-    def first_day_counts(self) -> tuple[int, ...]:
-        """Return the ranked counts as they were at the end of the day of its creation."""
-        return tuple(self._totals(self.created_day or date.min).values())
-
-    def present_counts(self) -> tuple[int, ...]:
-        """Return the ranked counts as they are now. Likes, comments and views count people other than the author."""
-        counts = self._totals(date.max)
+    def ranked_counts(self) -> tuple[int, ...]:
+        """Return the counts that earn points. Likes, comments and views count people other than the author."""
+        counts = {ranked.name: self.totals[ranked.name].count for ranked in _ranked_counts()}
         own_likes = int(self.writer_id in self.people.likers())
         counts["likes"] = max(0, self.likes.count - own_likes)
         counts["comments"] = len(self.people.commenters() - {self.writer_id})
         estimated_viewers = min(counts["views"], counts["likes"] + counts["comments"])
         counts["views"] = estimated_viewers if self.viewers is None else self.viewers.count
-        return tuple(counts[ranked.name] for ranked in _ranked_counts())
+        return tuple(counts.values())
 
-    def view_count(self) -> int:
-        return self._at_end_of(self.views_by_day, date.max)
-
-    def score(self, counts: Sequence[int] | None = None) -> float:
-        """Return the article's score for these counts, by default those of its first day."""
+    def score(self) -> float:
         from popular import scoring  # noqa: PLC0415 - see `_ranked_counts`
 
-        if is_imported(self.article_id):
+        if self.deleted or self.is_emptied or is_imported(self.article_id):
             return 0
-        if counts is None:
-            counts = self.first_day_counts()
+        counts = self.ranked_counts()
         try:
             return scoring.score(*counts)
         except (ArithmeticError, TypeError, ValueError) as error:
             *others, last = (f"{count} {ranked.name}" for ranked, count in zip(scoring.COUNTS, counts, strict=True))
             named = f"{', '.join(others)} and {last}"
             raise CliError(f"the popular score fails for {named}: {error}; correct it in {scoring.__file__}") from error
-
-    def _totals(self, last: date) -> dict[str, int]:
-        return {ranked.name: self._at_end_of(self.daily_counts.get(ranked.name, {}), last) for ranked in _ranked_counts()}
-
-    @staticmethod
-    def _at_end_of(counts: dict[date, Count], last: date) -> int:
-        newest = max((count for day, count in counts.items() if day <= last), key=lambda count: count.version, default=Count())
-        return newest.count
 
 
 @dataclass
@@ -147,7 +120,7 @@ class LogView:
         if not carried and kind not in ARTICLE_TYPES + LIKE_TYPES + COMMENT_TYPES:
             return
         # Parse everything first, so that a malformed event changes nothing. Events carry running totals, not increments.
-        data, day = event["data"], _day(event["time"])
+        data = event["data"]
         version, article_id = int(event["aggregateversion"]), str(event["subject"])
         totals = {
             ranked.name: Count(int(data.get(ranked.version_field, version)), int(data[ranked.count_field]))
@@ -167,8 +140,7 @@ class LogView:
         article = self._article(article_id)
         article.people.take(kind, version, data)
         for name, total in totals.items():
-            days = article.daily_counts.setdefault(name, {})
-            days.setdefault(day, Count()).take_newer(total.version, total.count)
+            article.totals[name].take_newer(total.version, total.count)
 
     def _take_content(self, article_id: str, version: int, data: dict[str, Any], *, deleted: bool) -> None:
         board_id = data["board_id"]
@@ -177,8 +149,7 @@ class LogView:
         if version > article.version:
             article.version, article.deleted = version, deleted
             article.board_id, article.title, article.writer_id = board_id, data.get("title", ""), data.get("writer_id")
-            article.created_at, article.created_day = created_at, _day(data["created_at"])
-            article.is_emptied = data.get("is_emptied", False)
+            article.created_at, article.is_emptied = created_at, data.get("is_emptied", False)
 
     def _take_viewers(self, article_id: str, version: int, count: int) -> None:
         article = self._article(article_id)
@@ -190,20 +161,11 @@ class LogView:
             self.articles[article_id] = LogArticle(article_id)
         return self.articles[article_id]
 
-    def popular(self, day: date, size: int) -> list[tuple[str, float]]:
-        """Return the article ids and scores of the day's list, best first. In a tie the newer id comes first."""
-        articles = (article for article in self.articles.values() if article.created_day == day)
-        return _best(articles, LogArticle.first_day_counts, size)
-
-    def popular_since(self, start: datetime, size: int) -> list[tuple[str, float]]:
-        """Return the list of the period that began at `start`, in the form of `popular`."""
-        articles = (article for article in self.articles.values() if article.created_at and article.created_at >= start)
-        return _best((article for article in articles if not article.is_emptied), LogArticle.present_counts, size)
-
-
-def _best(articles: Iterable[LogArticle], counts_of: Callable[[LogArticle], Sequence[int]], size: int) -> list[tuple[str, float]]:
-    scores = [(article.score(counts_of(article)), int(article.article_id)) for article in articles if not article.deleted]
-    return [(str(article_id), score) for score, article_id in sorted(scores, reverse=True) if score > 0][:size]
+    def popular(self, start: datetime, end: datetime, size: int) -> list[tuple[str, float]]:
+        """Return the ids and scores of the best articles created from `start` until before `end`. In a tie the newer one wins."""
+        articles = (article for article in self.articles.values() if article.created_at and start <= article.created_at < end)
+        scores = [(article.score(), int(article.article_id)) for article in articles]
+        return [(str(article_id), score) for score, article_id in sorted(scores, reverse=True) if score > 0][:size]
 
 
 def _ranked_counts() -> Sequence["RankedCount"]:
@@ -211,10 +173,6 @@ def _ranked_counts() -> Sequence["RankedCount"]:
     from popular import scoring  # noqa: PLC0415
 
     return scoring.COUNTS
-
-
-def _day(time: str) -> date:
-    return datetime.fromisoformat(time).astimezone(ZONE).date()
 
 
 class UnreadableLog(CliError):

@@ -101,7 +101,7 @@ class LikeChanged(Likes):
 
 
 class LikesCounted(Likes):
-    """The number of an article's likes, and whether its author is among them. Older and backdated events do not say that."""
+    """The number of an article's likes, and whether its author is among them. Older events do not say that."""
 
     writer_id: NotRequired[Id]
     liked_by_writer: NotRequired[bool]

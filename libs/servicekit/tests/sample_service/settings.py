@@ -14,7 +14,6 @@ INSTALLED_APPS = [
 ]
 DATABASES = {"default": environment.database()}
 JOBS = {"sample_service.tasks.note": 1}
-BOARD_ZONE = "UTC"
 # `board_rules.reading` is type-checked with these settings, and needs this one.
 ARTICLE_URL = ""
 COMMENT_URL = ""

@@ -95,7 +95,7 @@ def likes_counted(article_id: int, count: int, version: int) -> NewEvent:  # Onl
 
 
 def current_likes(article: Article, *, liked_by_writer: bool) -> NewEvent:
-    """Build `article.likes-counted` with the author's own like, which earns no points in the popular service's periods."""
+    """Build `article.likes-counted` with the author's own like, which earns no points in the popular service."""
     data: types.LikesCounted = {
         "article_id": str(article.id),
         "like_count": article.like_count,

@@ -14,8 +14,6 @@ OUTBOX_CREATES_TOPICS = False
 OUTBOX_NOTES_CHANGES = True
 # Writes the database's current state to Kafka again, to repair or shorten the log.
 REPUBLISH = "article.upkeep.republishing.PUBLISHER"
-# The time zone in which a day begins. A republish sends the likes of an article's first day, by which popular articles rank.
-BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 # A purge (erasing deleted texts from disk) stops rewriting a PostgreSQL table once a request has waited this long for the
 # table, so that new posts are still listed within 2 s.
 PURGE_BLOCKING_SECONDS = 1.3

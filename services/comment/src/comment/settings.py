@@ -13,8 +13,6 @@ OUTBOX_CREATES_TOPICS = False
 OUTBOX_NOTES_CHANGES = True
 # Writes the database's current state to Kafka again, to repair or shorten the log.
 REPUBLISH = "comment.upkeep.republishing.PUBLISHER"
-# The time zone in which a day begins. A republish sends the comment count of an article's first day, for the popular list.
-BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 READ_VIEW_URL = environment.url("READ_VIEW_URL", ("http", "https"), "http://127.0.0.1:8004")
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]  # Enforces who may read which board.

@@ -1,7 +1,1 @@
-"""The popular service. It consumes Kafka events, and ranks each day's articles by their likes, comments and views in Valkey."""
-
-from tinykraft_wire import aliases
-
-from popular._aliases import ALIASES
-
-aliases.install(ALIASES)  # Keeps the former import paths of renamed modules and names working.
+"""The popular service. It consumes Kafka events, and ranks recent articles by their likes, comments and viewers in Valkey."""

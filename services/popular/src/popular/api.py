@@ -1,7 +1,9 @@
 """The REST API of the popular service: one view that returns the highest-ranked articles of a day or a period."""
 
 from typing import Any
+from zoneinfo import ZoneInfo
 
+from board_rules import site_zone
 from board_rules.reading.lag import ARTICLE_SERVICE, may_be_stale_field
 from board_rules.reading.routes import scope_of
 from django.conf import settings
@@ -20,14 +22,12 @@ from servicekit.runtime import change_feed
 from popular import scoring, selectors
 from popular.weights import explain, find_weights
 
-DATE = OpenApiParameter("date", OpenApiTypes.DATE, description=f"One of the last {selectors.DAYS} days; default: today.")
-PERIOD = OpenApiParameter(
-    "period",
-    enum=list(scoring.PERIODS),
-    description="Instead of `date`: the articles created in this period, by their present points. "
-    "`like_count` and `comment_count` then count different people other than the author, and so does `viewer_count`, "
-    "which earns the points for views. Emptied articles are left out.",
+DATE = OpenApiParameter(
+    "date",
+    OpenApiTypes.DATE,
+    description=f"The articles created on this day in the site's time zone: one of the last {selectors.DAYS}, by default today.",
 )
+PERIOD = OpenApiParameter("period", enum=list(scoring.PERIODS), description="Instead of `date`: those created in this period.")
 
 
 class SizeInput(serializers.Serializer[Any]):
@@ -54,18 +54,17 @@ class ItemOutput(serializers.Serializer[Any]):
     article_id = IdField()
     board_id = IdField()
     title = serializers.CharField()
-    is_emptied = serializers.BooleanField(help_text="Its author has deleted its texts or has left. Never true in a period.")
-    writer_id = IdField(allow_null=True)
-    created_at = serializers.DateTimeField(allow_null=True, help_text="Null only while an upgrade rebuilds the rankings.")
-    totals = TotalsOutput(help_text="The article's present counts, as other lists show them, whether or not they earn points.")
+    is_emptied = serializers.BooleanField(help_text="Always false, because emptied articles are left out.")
+    writer_id = IdField()
+    created_at = serializers.DateTimeField()
+    totals = TotalsOutput(help_text="The article's counts, as other lists show them, whether or not they earn points.")
     score = serializers.IntegerField()
-    like_count = serializers.IntegerField()
-    comment_count = serializers.IntegerField()
-    view_count = serializers.IntegerField()
+    like_count = serializers.IntegerField(help_text="The people other than the author who like it.")
+    comment_count = serializers.IntegerField(help_text="The different people other than the author who have commented.")
+    view_count = serializers.IntegerField(help_text="All views. The points for views go to `viewer_count`.")
     viewer_count = serializers.IntegerField(
-        required=False,
-        help_text="Only in a period: the different people other than the author who have opened it. If they were not counted "
-        "from its first view on, it is the lesser of `view_count` and `like_count` + `comment_count`.",
+        help_text="The different people other than the author who have opened it. If they were not counted from its first view "
+        "on, it is the lesser of `view_count` and `like_count` + `comment_count`."
     )
     explanation = TermOutput(many=True, help_text="Its `points` add up to `score`.")
 
@@ -85,21 +84,24 @@ class PopularOutput(serializers.Serializer[Any]):
 
 
 class PopularView(APIView):
-    """The popular articles of a day or a period."""
+    """The articles of a day or a period, by their present points."""
 
     @extend_schema(parameters=[DATE, PERIOD, SizeInput], responses=PopularOutput)
     def get(self, request: Request) -> Response:
         period = request.query_params.get("period")
         if period is not None and "date" in request.query_params:
             raise BadInput("period", "send either `period` or `date`, not both")
-        day = selectors.parse_day(request.query_params.get("date"))
         query = SizeInput(data=request.query_params)
         query.is_valid(raise_exception=True)
-        size = query.validated_data["limit"]
+        announced_zone = site_zone.announced.read()
+        zone = announced_zone or ZoneInfo(settings.BOARD_ZONE)
+        day = selectors.parse_day(request.query_params.get("date"), zone)
+        span = selectors.span_of_day(day, zone) if period is None else selectors.span_of_period(period)
+        body = _explained(selectors.best(span, scope_of(request), query.validated_data["limit"]))
         if period is None:
-            body = _explained(selectors.daily_list(day, scope_of(request), size))
+            body["may_be_stale"] |= announced_zone is None  # The day may begin at another time.
         else:
-            body = {"period": period, **_explained(selectors.period_list(period, scope_of(request), size))}
+            body = {"period": period, **body}
         groups = change_feed.of_projection(settings.SERVICE), change_feed.of_publisher(ARTICLE_SERVICE)
         return cacheable(Response({"date": day.isoformat(), **body}), *groups, is_personal=False)
 

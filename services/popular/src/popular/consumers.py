@@ -1,9 +1,9 @@
 """The consumer group "popular": the events that it reads, and what each one does to an article's document in Valkey.
 
-There are two rankings, `daily` and `periods`. Both are computed from that document, by the formula in `scoring`.
+`ranking` computes the article's score from that document, by the formula in `scoring`.
 
 `manage.py worker` polls Kafka with a `servicekit.consuming.GroupConsumer`. For each event it calls the handler with the stored
-document, and saves the result, the article's places in the rankings and the Kafka offset in one transaction.
+document, and saves the result, the article's places in the sorted sets and the Kafka offset in one transaction.
 No function changes the document that it gets: each returns a copy. Only this file looks at an event's type.
 An event can arrive twice or late, so it carries a total and a version, and each `take_` function keeps the highest version.
 """
@@ -15,10 +15,10 @@ from servicekit.consuming import ConsumerGroup
 from servicekit.envelope import Envelope
 from servicekit.projections import DocumentProjection
 
-from popular import people, periods, scoring
-from popular.daily import board_zone
+from popular import people, scoring
 from popular.documents import Document
-from popular.projection import SHAPE, change, is_pruned, take_removed, take_totals, take_written
+from popular.projection import SHAPE, is_expired, take_removed, take_total, take_totals, take_written
+from popular.ranking import change
 
 group = ConsumerGroup(settings.GROUP, topics=[ARTICLE_TOPIC, COMMENT_TOPIC])
 
@@ -27,7 +27,7 @@ group = ConsumerGroup(settings.GROUP, topics=[ARTICLE_TOPIC, COMMENT_TOPIC])
 @group.handles(article.UPDATED)
 def written(document: Document, event: Envelope[article.Written]) -> Document:
     """An article that staff show again, or that its author empties, arrives as an update too."""
-    document = take_written(document, event.data, board_zone())
+    document = take_written(document, event.data)
     document = take_totals(document, event)
     return people.take_author(document, event.data["writer_id"])
 
@@ -35,7 +35,7 @@ def written(document: Document, event: Envelope[article.Written]) -> Document:
 @group.handles(article.DELETED)
 @group.handles(article.HIDDEN)
 def removed(document: Document, event: Envelope[article.Removed]) -> Document:
-    document = take_removed(document, event.data, board_zone())
+    document = take_removed(document, event.data)
     return people.take_author(document, None)
 
 
@@ -75,10 +75,10 @@ def comment_removed(document: Document, event: Envelope[comment.Deleted]) -> Doc
 
 @group.handles(article.VIEWED)
 def viewed(document: Document, event: Envelope[article.Views]) -> Document:
-    if is_pruned(document, event):
+    if "content" not in document and is_expired(event.subject, event.time):  # Old articles are read too, but stay removed.
         return document
     if "viewer_count" in event.data:
-        document = periods.take_total(document, "viewers", event.data["view_version"], event.data["viewer_count"])
+        document = take_total(document, "viewers", event.data["view_version"], event.data["viewer_count"])
     return take_totals(document, event)
 
 
@@ -87,5 +87,5 @@ _counting_types = {event_type for ranked in scoring.COUNTS for event_type in ran
 for _event_type in _counting_types.difference(group.handlers):
     group.handles(_event_type)(take_totals)
 
-# After each handler, `change` computes the article's scores. When you add a handler, rebuild the projection or raise SHAPE.
+# After each handler, `change` computes the article's score. When you add a handler, rebuild the projection or raise SHAPE.
 PROJECTION = DocumentProjection(SHAPE, group.handlers, change, group=group, entry_keys=people.entry_keys, strict_entries=True)

@@ -1,24 +1,16 @@
 """The type of the JSON document that popular keeps in Valkey for each article. After a change, raise `projection.SHAPE`."""
 
-from typing import Any, NamedTuple, NotRequired, TypedDict
+from typing import Any, NotRequired, TypedDict
 
-CountedPart = str  # The name of one of `scoring.COUNTS`.
-# The `DailyCount` at the end of each day, as a JSON array, by the day's ISO date: {"2026-03-01": [8, 6]}.
-DailyCounts = dict[str, list[int]]
-
-
-class DailyCount(NamedTuple):
-    version: int
-    total: int
+CountedPart = str  # The name of one of `scoring.COUNTS`, or "viewers".
 
 
 class Content(TypedDict):
-    """What both rankings need of the article itself."""
+    """What the ranking needs of the article itself."""
 
     version: int
     board_id: str
-    day: str  # The ISO date of its creation, which is the day in whose ranking it is.
-    created_at: NotRequired[str]  # In UTC. Documents of older formats lack it until they are rebuilt.
+    created_at: str  # In UTC.
     deleted: bool  # Also true while it is hidden. It then has no title and no writer.
     title: NotRequired[str]
     writer_id: NotRequired[str]
@@ -32,9 +24,9 @@ class Total(TypedDict):
 
 
 class Current(TypedDict):
-    """An article's present counts, by which the periods rank it."""
+    """An article's present counts, by which it is ranked."""
 
-    totals: dict[CountedPart, Total]  # Those of `scoring.COUNTS`, and "viewers".
+    totals: dict[CountedPart, Total]
     commenters: int  # How many people have a visible comment, including the author.
     author_liked: bool
     author_commented: bool
@@ -54,12 +46,8 @@ class Document(TypedDict, total=False):
     """Any part may be missing. The topics have no common order, so a comment may arrive before its article."""
 
     content: Content
-    current: Current  # For the periods.
-    entries: dict[str, Any]  # For the periods: who has liked and commented. They are stored apart; see `people`.
-    # The counts of the daily lists. A further count in `scoring.COUNTS` gets such a part too, through `daily.with_days`.
-    likes: DailyCounts
-    comments: DailyCounts
-    views: DailyCounts
+    current: Current
+    entries: dict[str, Any]  # Who has liked and commented. They are stored apart; see `people`.
 
 
 def current_of(document: Document) -> Current:
@@ -67,6 +55,11 @@ def current_of(document: Document) -> Current:
     if "current" in document:
         return document["current"].copy()
     return Current(totals={}, commenters=0, author_liked=False, author_commented=False)
+
+
+def totals_of(document: Document) -> dict[CountedPart, int]:
+    """Return the totals as they were published, with repeats and the author's own. One without an event is missing."""
+    return {part: total["count"] for part, total in current_of(document)["totals"].items()}
 
 
 def is_shown(document: Document) -> bool:

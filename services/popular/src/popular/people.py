@@ -1,4 +1,4 @@
-"""For the periods: how many different people have commented on an article, and whether its author has liked or commented.
+"""Counts how many different people have commented on an article, and notes whether its author has liked or commented.
 
 `comment.deleted` names no writer, and a comment may arrive before its article names the author. So each comment and like is
 remembered as an entry. The entries are stored beside the document, so that an event costs the same however many there are.

@@ -1,24 +1,26 @@
-"""Reads the best articles of a day or a period. The rankings in Valkey have every article with points."""
+"""Reads the best articles of a day or a period. The sorted sets in Valkey have every article with points."""
 
 import re
-from collections.abc import Callable
 from dataclasses import replace
-from datetime import UTC, date, datetime, timedelta
-from functools import cache, partial
+from datetime import UTC, date, datetime, time, timedelta
+from functools import cache
 from typing import Any, NamedTuple
+from zoneinfo import ZoneInfo
 
 from board_rules.reading.lag import ARTICLE_SERVICE, current_articles, is_behind
 from board_rules.reading.policy import UNRESTRICTED, Scope
+from django.utils import timezone
 from servicekit.consuming import DependencyDown, Partition
 from servicekit.envelope import format_time
 from servicekit.projections import ProjectionStore, Ranking, configured_projection, live_store
 from servicekit.rest.problems import BadInput, NotFound, Unavailable
 
-from popular import daily, periods, projection, scoring
-from popular.documents import Document, current_of
+from popular import projection, ranking, scoring
+from popular.documents import Document, totals_of
+from popular.ranking import Span
 
 SIZE = 10  # The length of a list, unless the caller asks for another.
-# If some of a day's best are private or deleted, further ones are read in batches, up to about this many.
+# If some of the best are private or deleted, further ones are read in batches, up to about this many.
 BATCH, CANDIDATES_MAX = 100, 1000
 DAYS = 7  # How many days have a list, including today.
 DAY = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
@@ -27,12 +29,6 @@ DAY = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 class PopularList(NamedTuple):
     items: list[dict[str, Any]]
     may_be_stale: bool  # Whether the ranking lags and the article service did not respond, or it is not built yet.
-
-
-class _Best(NamedTuple):
-    articles: list[tuple[str, Document]]  # Each with its id, best first.
-    is_unconfirmed: bool
-    is_older_format: bool
 
 
 @cache
@@ -45,18 +41,11 @@ def _partitions() -> list[Partition]:
     return configured_projection().partitions
 
 
-def _now() -> datetime:
-    return datetime.now(UTC)
-
-
-def today() -> date:
-    return datetime.now(daily.board_zone()).date()
-
-
-def parse_day(text: str | None) -> date:
+def parse_day(text: str | None, zone: ZoneInfo) -> date:
     """Parse the parameter `date`, which defaults to today. Raises BadInput if it is invalid, and NotFound if it has no list."""
+    today = timezone.now().astimezone(zone).date()
     if text is None:
-        return today()
+        return today
     try:
         # `fromisoformat` also accepts other forms of ISO 8601, such as 2026-W09-7, which OpenAPI's date format does not.
         day = date.fromisoformat(text) if DAY.fullmatch(text) else None
@@ -64,106 +53,104 @@ def parse_day(text: str | None) -> date:
         day = None
     if day is None:
         raise BadInput("date", "a day such as 2026-03-01 is needed")
-    first_day = today() - timedelta(days=DAYS - 1)
-    if not first_day <= day <= today():
-        raise NotFound(f"lists are available for the last {DAYS} days, {first_day} to {today()}")
+    first_day = today - timedelta(days=DAYS - 1)
+    if not first_day <= day <= today:
+        raise NotFound(f"lists are available for the last {DAYS} days, {first_day} to {today}")
     return day
 
 
-def daily_list(day: date, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
-    """Return the day's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey."""
-    best = _best(daily.index(day.isoformat()), daily.is_ranked, scope, size)
-    items = [_item(rank, key, document, daily.counts(document)) for rank, (key, document) in enumerate(best.articles, start=1)]
-    return PopularList(items, best.is_unconfirmed)
+def span_of_day(day: date, zone: ZoneInfo) -> Span:
+    midnight = datetime.combine(day, time.min, zone)
+    next_midnight = midnight + timedelta(days=1)  # Python adds to the wall clock, so this may be 23 or 25 hours later.
+    return Span(midnight.astimezone(UTC), next_midnight.astimezone(UTC))
 
 
-def period_list(period: str, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
-    """Return the best of the articles created in the last `period`, like `daily_list`. Raises BadInput if it is unknown."""
+def span_of_period(period: str) -> Span:
+    """Return the span of the period that ends now. Raises BadInput if it is unknown."""
     if period not in scoring.PERIODS:
         raise BadInput("period", f"one of {', '.join(scoring.PERIODS)} is needed")
-    now = _now()  # In UTC, so that a change of the clocks makes no period longer or shorter.
-    start = now - scoring.PERIODS[period]
-    best = _best(periods.indexes(start, now), partial(periods.is_listed, start=start), scope, size)
-    items = [_period_item(rank, key, document) for rank, (key, document) in enumerate(best.articles, start=1)]
-    # An older format has the same daily lists, but not the same periods.
-    return PopularList(items, best.is_unconfirmed or best.is_older_format)
+    now = timezone.now()  # In UTC, so that a change of the clocks makes no period longer or shorter.
+    return Span(now - scoring.PERIODS[period], now)
 
 
-def _best(index: str | tuple[str, ...], is_listed: Callable[[Document], bool], scope: Scope, size: int) -> _Best:
-    """Return the best articles of one or several sorted sets. While the consumer lags, the article service confirms them.
+def best(span: Span, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
+    """Return the span's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey.
 
-    Of two with the same score, the newer one comes first, because Valkey then orders by the id, which grows with time.
+    While the consumer lags, the article service confirms them. Of two with the same score, the newer one comes first, because
+    Valkey then orders by the id, which grows with time.
     """
     articles: dict[str, Document] = {}
     is_unconfirmed = False
     # A `Ranking` is a page of the sorted sets. It is larger for a caller from whom private articles may be hidden.
-    ranking = Ranking(index, limit=size if scope.sees_all else min(size + SIZE, BATCH))
-    while len(articles) < size and ranking.skip < CANDIDATES_MAX:
+    page = Ranking(ranking.indexes(span), limit=size if scope.sees_all else min(size + SIZE, BATCH))
+    while len(articles) < size and page.skip < CANDIDATES_MAX:
         try:
-            read = _store().read(projection.ARTICLE, ranking)
+            read = _store().read(projection.ARTICLE, page)
         except DependencyDown as error:
             raise Unavailable(str(error)) from error
-        rows = read.found
+        # Until an upgrade has rebuilt the data, it has only the sorted sets of whole days.
+        if not read.is_current and page.index != (whole_days := ranking.indexes(span, has_hours=False)):
+            page = replace(page, index=whole_days)
+            continue
         # A corrupt document is None: skip it.
-        documents = {row.id: row.document for row in rows if row.document is not None and is_listed(row.document)}
-        documents = _readable(documents, scope)
+        documents = _listed({row.id: row.document for row in read.found if row.document is not None}, span, scope)
         if not is_unconfirmed and is_behind(read.lag_ms(_partitions()), ARTICLE_SERVICE):
             try:
                 # Confirming can reveal that an article was emptied, or moved to a private board.
-                documents = {key: document for key, document in _confirmed(documents).items() if is_listed(document)}
-                documents = _readable(documents, scope)
+                documents = _listed(_confirmed(documents), span, scope)
             except Unavailable:
                 is_unconfirmed = True
         articles |= documents
-        if len(rows) < ranking.limit:
+        if len(read.found) < page.limit:
             break
-        ranking = replace(ranking, skip=ranking.skip + ranking.limit, limit=BATCH)
-    return _Best(list(articles.items())[:size], is_unconfirmed, is_older_format=not read.is_current)
+        page = replace(page, skip=page.skip + page.limit, limit=BATCH)
+    top = list(articles.items())[:size]
+    items = [_item(rank, article_id, document) for rank, (article_id, document) in enumerate(top, start=1)]
+    return PopularList(items, may_be_stale=is_unconfirmed or not read.is_current)
 
 
-def _readable(documents: dict[str, Document], scope: Scope) -> dict[str, Document]:
-    """Drop private articles. The stored board may be outdated, so `scope.readable` checks the current one too."""
-    candidate_ids = (key for key, document in documents.items() if scope.may_read_board(document["content"]["board_id"]))
+def _listed(documents: dict[str, Document], span: Span, scope: Scope) -> dict[str, Document]:
+    """Keep the span's articles that are not private. The stored board may be outdated, so `scope.readable` checks again."""
+    candidate_ids = (
+        key
+        for key, document in documents.items()
+        if ranking.is_listed(document, span) and scope.may_read_board(document["content"]["board_id"])
+    )
     readable_ids = scope.readable(candidate_ids)
     return {key: document for key, document in documents.items() if key in readable_ids}
 
 
 def _confirmed(documents: dict[str, Document]) -> dict[str, Document]:
     """Drop the articles that are deleted or hidden by now, and give the others their current titles and boards."""
-    articles = current_articles(documents)
+    states = current_articles(documents)
     return {
-        key: projection.take_content(document, articles[int(key)], daily.board_zone(), deleted=False)
-        for key, document in documents.items()
-        if int(key) in articles
+        key: projection.take_response(document, states[int(key)]) for key, document in documents.items() if int(key) in states
     }
 
 
-def _item(rank: int, article_id: str, document: Document, counts: tuple[int, ...]) -> dict[str, Any]:
+def _item(rank: int, article_id: str, document: Document) -> dict[str, Any]:
     content = document["content"]
-    created_at = content.get("created_at")
-    totals = periods.totals(current_of(document))
+    counts = ranking.counts(document)
+    totals = totals_of(document)
+    scored = {ranked.count_field: count for ranked, count in zip(scoring.COUNTS, counts, strict=True)}
     return {
         "rank": rank,
         "article_id": article_id,
         "board_id": content["board_id"],
         "title": content["title"],
-        "is_emptied": content.get("emptied", False),
-        # Documents of older formats lack these two until they are rebuilt.
-        "writer_id": content.get("writer_id"),
-        "created_at": created_at and format_time(datetime.fromisoformat(created_at)),
+        "is_emptied": False,
+        "writer_id": content["writer_id"],
+        "created_at": format_time(datetime.fromisoformat(content["created_at"])),
         "totals": {ranked.count_field: totals.get(ranked.name, 0) for ranked in scoring.COUNTS},
         "score": scoring.score(*counts),
-        **{ranked.count_field: count for ranked, count in zip(scoring.COUNTS, counts, strict=True)},
+        **scored,
+        # The viewers earn the points for views, but `view_count` has the number of all views, as in every other response.
+        "viewer_count": scored["view_count"],
+        "view_count": totals.get("views", 0),
     }
-
-
-def _period_item(rank: int, article_id: str, document: Document) -> dict[str, Any]:
-    """The viewers earn the points for views, but `view_count` has the number of all views, as in every other response."""
-    item = _item(rank, article_id, document, periods.counts(document))
-    return {**item, "viewer_count": item["view_count"], "view_count": item["totals"]["view_count"]}
 
 
 def scored_counts(item: dict[str, Any]) -> tuple[int, ...]:
     """Return the counts that an item's score was computed from, in the order of `scoring.COUNTS`."""
-    fields = {**item, "view_count": item.get("viewer_count", item["view_count"])}
+    fields = {**item, "view_count": item["viewer_count"]}
     return tuple(fields[ranked.count_field] for ranked in scoring.COUNTS)

@@ -11,7 +11,7 @@ JOBS = {  # The periodic tasks, each with its interval in seconds.
     "popular.tasks.compare": environment.whole_number("BOARD_COMPARE_SECONDS", 600, smallest=1, largest=86_400),
     "popular.tasks.prune": 3600,
 }
-# The time zone whose midnight ends a day's ranking.
+# The time zone of the days, until web has announced the site's (`board_rules.site_zone`).
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")

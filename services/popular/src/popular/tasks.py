@@ -5,14 +5,14 @@ from functools import partial
 
 from celery import shared_task
 from django.conf import settings
+from django.utils import timezone
 from servicekit.consuming import DependencyDown
 from servicekit.projections import Change, configured_projection, is_read, live_store
 from servicekit.projections.comparing import Comparison, OwnerEndpoint
 from servicekit.rest.neighbours import Neighbours
 
-from popular import daily, projection
+from popular import projection, ranking
 from popular.documents import Document
-from popular.selectors import today
 from popular.upkeep.comparison import Rules
 from popular.upkeep.threads import fetch_writers
 
@@ -30,28 +30,26 @@ def compare() -> None:
     store = live_store()
     # Tells whether the consumer has caught up with Kafka, so that mere lag is not taken for a difference.
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)
-    rules = Rules(daily.board_zone(), today, partial(fetch_writers, Neighbours(1, as_service=True)))
+    rules = Rules(timezone.now(), partial(fetch_writers, Neighbours(1, as_service=True)))
     Comparison(store, projection.ARTICLE, rules, owners, log_is_read).run()
 
 
 @shared_task
 def prune() -> None:
-    """Remove articles of days that are no longer shown, so that Valkey does not grow with everything ever written."""
-    first = projection.first_day(today())
-
-    def decide(document: Document | None) -> Change | None:
-        if document is None or not projection.is_over(document, first):
-            return None
-        return Change({}, dict.fromkeys(projection.change(document).places))  # Delete it, and remove it from its ranking.
-
-    store, cursor = live_store(), None
+    """Remove the articles that are too old for every list, so that Valkey does not grow with everything ever written."""
+    store, cursor, now = live_store(), None, timezone.now()
     try:
         while store.is_current():  # Stop if the stored data has an older format, and awaits a rebuild.
             ids, cursor = store.scan(projection.ARTICLE, cursor, PAGE_SIZE)
-            for article_id, document in zip(ids, store.documents(projection.ARTICLE, ids), strict=True):
-                if decide(document) is not None:
-                    store.merge(projection.ARTICLE, article_id, decide)  # Decides again atomically, on the current document.
+            for article_id in ids:
+                if projection.is_expired(article_id, now):
+                    store.merge(projection.ARTICLE, article_id, _removal)
             if cursor is None:
                 break
     except DependencyDown as error:
         log.warning("not all old articles were removed: %s", error)
+
+
+def _removal(document: Document | None) -> Change:
+    """Delete the document, and remove it from its sorted sets."""
+    return Change({}, dict.fromkeys(ranking.change(document or {}).places))

@@ -134,7 +134,7 @@ USERS_REPLAYING = replaying_urls()  # The same for the services that users have 
 LANGUAGE_CODE = "ko"
 LANGUAGES = [("ko", "한국어"), ("en", "English")]
 LANGUAGE_COOKIE_NAME = "language"
-# `site.zone` changes TIME_ZONE to the choice of staff. BOARD_ZONE stays the zone that the other services use.
+# `site.zone` changes TIME_ZONE to the choice of staff. BOARD_ZONE keeps its value.
 TIME_ZONE = BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ZONE_IS_FIXED = bool(os.environ.get("BOARD_ZONE"))
 

@@ -72,7 +72,7 @@ def last_counts() -> tuple[int, int | None]:
 
 def republished(post: int) -> list[int | None]:
     with transaction.atomic():
-        return [item.event.data.get("viewer_count") for item in ViewCounts().restate({post: Logged(ViewCounts(), {})})]
+        return [event.data.get("viewer_count") for event in ViewCounts().restate({post: Logged(ViewCounts(), {})})]
 
 
 def test_a_member_and_a_network_count_once_and_the_author_never(visit: Callable[..., None]) -> None:
@@ -166,11 +166,11 @@ def test_a_post_with_views_from_before_the_upgrade_never_gets_the_field(client: 
 
 
 @pytest.mark.parametrize("viewer", [None, "ab"])
-def test_a_republish_has_the_count_also_in_the_event_of_the_first_day(client: Redis, viewer: str | None) -> None:
+def test_a_republish_has_the_count(client: Redis, viewer: str | None) -> None:
     post = post_of_age(0)
     valkey.see(client, post, "reader", viewer=viewer)
     see(client, post)
-    assert republished(post) == [1 if viewer else 0] * 2
+    assert republished(post) == [1 if viewer else 0]
 
 
 def test_an_import_may_give_the_viewers_and_later_ones_are_added(client: Redis) -> None:

@@ -9,17 +9,22 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
+from board_rules import site_zone
 from board_services import BoardServices
 from board_web.accounts import resetting, set_up
 from board_web.accounts.models import User
 from board_web.site import first_start
-from board_web.site.current import current
+from board_web.site.current import RETRY_SECONDS, current
 from board_web.site.models import Site
 from django.apps import apps
+from django.test import Client
 from django.utils import timezone
 from page_visitor import PASSWORD, Visitor
+from peers.valkey import ValkeyServer
+from redis import Redis
 
 NOW = datetime(2026, 7, 10, 3, 0, tzinfo=UTC)
 
@@ -43,8 +48,8 @@ def test_cached_times_follow_a_change_of_the_zone(
     assert times() == {"2026-07-08T12:00:00+09:00"}
     assert staff.post("/mod/site", "/rules", site_name="Hikers", zone="America/Los_Angeles").status == 303
     assert times() == {"2026-07-07T20:00:00-07:00"}
-    # In Los Angeles it is still the 9th. The popular service has no list for the 3rd any more.
-    assert staff.get("/popular/2026-07-03").status == 404 and "/popular/2026-07-09" in staff.get("/popular/2026-07-10").html
+    # In Los Angeles it is still the 9th.
+    assert staff.get("/popular/2026-07-10").status == 404 and "/popular/2026-07-03" in staff.get("/popular/2026-07-09").html
 
 
 @pytest.mark.ci
@@ -54,7 +59,13 @@ def test_the_zone_changes_only_by_a_valid_choice(staff: Visitor) -> None:
     assert staff.post("/mod/site", "/rules", content="Be kind").status == 303
     assert 'value="Asia/Calcutta" selected' in staff.get("/mod/settings").html
     (today,) = re.findall(r'href="(/popular/[\d-]+)"', staff.get("/popular").html)
-    assert "A day begins at midnight in Asia/Seoul." in staff.get(today).text
+    assert "A day begins at midnight in Asia/Calcutta." in staff.get(today).text
+
+
+def test_a_zone_with_a_fixed_offset_keeps_its_name(staff: Visitor) -> None:
+    current.change(zone="Etc/GMT+3")
+    assert 'value="Etc/GMT+3" selected' in staff.get("/mod/settings").html
+    assert Client().get("/v1/site").json()["time_zone"] == "Etc/GMT+3"
 
 
 @pytest.mark.ci
@@ -62,6 +73,21 @@ def test_the_set_up_form_stores_the_zone(guest: Visitor) -> None:
     guest.get(str(set_up.new_link()))
     assert guest.post("/setup", name="olga", password=PASSWORD, zone="Europe/London").status == 303
     assert Site.objects.get().zone == timezone.get_current_timezone_name() == "Europe/London"
+
+
+def test_the_zone_is_announced_after_a_choice_and_again_to_an_emptied_valkey(
+    staff: Visitor, server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("threading.Timer", timer := Mock())
+    current.follow()  # Valkey is down.
+    assert timer.call_args.args[0] == RETRY_SECONDS
+    settings.VALKEY_URL = server.url
+    current.change(zone="Europe/London")
+    assert str(site_zone.Announced().read()) == "Europe/London"
+    with Redis.from_url(server.url) as client:
+        client.flushall()
+    current.follow()
+    assert str(site_zone.Announced().read()) == "Europe/London"
 
 
 def test_the_variable_overrides_the_choice_and_is_stored(staff: Visitor, settings: Any) -> None:

@@ -4,7 +4,7 @@ That repairs a log that was lost, and lets the older part of the log be deleted.
 first, and calls `fact` for each event. Then it calls `restate` for batches of ids, with what the log has about each (`Logged`).
 
 "The log" means this service's events in Kafka. A tombstone is the row that records an article's deletion, and not a Kafka record
-without a value. A `Fact` is one event's value for one part of an article; a `Restated` is an event to publish.
+without a value. A `Fact` is one event's value for one part of an article.
 """
 
 from collections.abc import Iterator, Mapping
@@ -14,20 +14,11 @@ from typing import Any
 from board_events import article as types
 from board_events.fields import POST_ATTRIBUTES, POST_TEXTS
 from board_rules.reading.policy import Policy
-from servicekit.upkeep.republishing.tables import (
-    Count,
-    Fact,
-    Logged,
-    Publisher,
-    Restated,
-    Table,
-    first_counts,
-    is_recent,
-    set_versions,
-)
+from servicekit.outbox import NewEvent
+from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Table, set_versions
 
 from article import audiences, events, selectors
-from article.models import Article, Like, Tombstone
+from article.models import Article, Tombstone
 
 
 class Articles(Table):
@@ -46,7 +37,7 @@ class Articles(Table):
         article_id = int(data["article_id"])
         # LIKED, UNLIKED and LIKES_COUNTED all carry the resulting count.
         if "like_count" in data:
-            return Fact(article_id, types.LIKES, data["like_count"], is_count=True)
+            return Fact(article_id, types.LIKES, data["like_count"])
         if event_type == types.VOTED:
             return Fact(article_id, types.VOTES, data["voter_count"])
         if event_type == types.MODERATED:
@@ -59,30 +50,24 @@ class Articles(Table):
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
         return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else values, keep)
 
-    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[NewEvent]:
         """Lock these articles, and yield the events for their current state. A deleted article yields `article.deleted`."""
         # The order is the same as in `writers.articles_remove`, so that the two cannot deadlock.
         articles = {article.id: article for article in Article.objects.select_for_update().filter(id__in=logged).order_by("-id")}
         tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
-        # Recent articles may still be ranked, so count the likes that each had at the end of its first day with a like.
-        recent_ids = [article.id for article in articles.values() if article.like_version and is_recent(article.created_at)]
-        first_day_likes = first_counts(Like.objects.filter(article_id__in=recent_ids), "article_id")
         self_liked_ids = selectors.liked_by_writer(articles.values())
         policy = audiences.policy()
         for article_id, in_log in logged.items():
             if article_id in articles:
-                article, first_day = articles[article_id], first_day_likes.get(article_id)
-                yield from _restate_article(article, in_log, first_day, policy, liked_by_writer=article_id in self_liked_ids)
+                yield from _restate_article(articles[article_id], in_log, policy, liked_by_writer=article_id in self_liked_ids)
             elif tombstone := tombstones.get(article_id) or _tombstone_from(article_id, in_log):
                 # Note whether the log still shows the article, and raise the deletion's version above the log's if necessary.
                 in_log.note_deletion(events.deleted(tombstone))
                 set_versions(tombstone, version=in_log.version_for(events.deleted(tombstone)))
-                yield Restated(events.deleted(tombstone))
+                yield events.deleted(tombstone)
 
 
-def _restate_article(
-    article: Article, in_log: Logged, first_day_likes: Count | None, policy: Policy, *, liked_by_writer: bool
-) -> Iterator[Restated]:
+def _restate_article(article: Article, in_log: Logged, policy: Policy, *, liked_by_writer: bool) -> Iterator[NewEvent]:
     """Yield the events for an existing article.
 
     Consumers ignore an event unless its version is higher than theirs. So if the log is ahead of the database or disagrees with
@@ -96,18 +81,14 @@ def _restate_article(
         vote_version=in_log.version_for(events.voted(article)),
         moderation_version=in_log.version_for(events.moderated(article)),
     )
-    yield Restated(events.updated(article, policy.audience_of_board(article.board_id)))
+    yield events.updated(article, policy.audience_of_board(article.board_id))
     # A version of 0 means that the article was never locked or pinned, voted on, or liked, so there is nothing to publish.
     if article.moderation_version:
-        yield Restated(events.moderated(article))
+        yield events.moderated(article)
     if article.vote_version:
-        yield Restated(events.voted(article))
+        yield events.voted(article)
     if article.like_version:
-        # The popular service ranks an article by the likes on its day of creation, going by the events' times. So for a recent
-        # article, first publish its first-day count, dated back to that day. `first` picks it from the log or the database.
-        if first_day := in_log.first(types.LIKES, first_day_likes):
-            yield Restated(events.likes_counted(article.id, first_day.number, first_day.version), first_day.time)
-        yield Restated(events.current_likes(article, liked_by_writer=liked_by_writer))
+        yield events.current_likes(article, liked_by_writer=liked_by_writer)
 
 
 def _tombstone_from(article_id: int, in_log: Logged) -> Tombstone | None:

@@ -10,7 +10,8 @@ from typing import Any
 
 from board_events import comment as types
 from board_events.fields import comment_texts
-from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_counts, is_recent, set_versions
+from servicekit.outbox import NewEvent
+from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Table, set_versions
 
 from comment import events
 from comment.models import Comment, Thread
@@ -19,29 +20,19 @@ TEXT = "text"  # The name of the part of a row that a `Fact` describes: here a c
 
 
 class Threads(Table):
-    """Republishes each article's comment count, and also its first day's count if recent, which the popular list ranks by."""
+    """Republishes each article's comment count."""
 
     models = (Thread,)
     types = frozenset({types.CREATED, types.UPDATED, types.DELETED, types.COUNTED})
 
     def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
-        return Fact(int(data["article_id"]), types.COMMENTS, data["comment_count"], is_count=True)
+        return Fact(int(data["article_id"]), types.COMMENTS, data["comment_count"])
 
-    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
-        threads = lock_threads(logged)
-        active_ids = [key for key, thread in threads.items() if thread.last_comment_at and is_recent(thread.last_comment_at)]
-        visible_comments = Comment.objects.filter(article_id__in=active_ids, deleted=False, hidden_reason="")
-        first_day_counts = first_counts(visible_comments, "article_id")
-        for article_id, thread in threads.items():
-            in_log = logged[article_id]
-            set_versions(thread, comment_version=in_log.version_for(events.counted(thread)))
-            if not thread.comment_version:  # The article has never had a comment.
-                continue
-            # Take the first day's count from the log or the database, and publish it with that day's time. None if it is old.
-            if first_day := in_log.first(types.COMMENTS, first_day_counts.get(article_id)):
-                thread_on_first_day = Thread(article_id, first_day.number, first_day.version, thread.last_comment_at)
-                yield Restated(events.counted(thread_on_first_day), first_day.time)
-            yield Restated(events.counted(thread))
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[NewEvent]:
+        for article_id, thread in lock_threads(logged).items():
+            set_versions(thread, comment_version=logged[article_id].version_for(events.counted(thread)))
+            if thread.comment_version:  # With version 0, the article has never had a comment.
+                yield events.counted(thread)
 
 
 class Comments(Table):
@@ -54,7 +45,7 @@ class Comments(Table):
         texts = None if event_type == types.DELETED else comment_texts(data)
         return Fact(int(data["comment_id"]), TEXT, texts, keep={"article_id": data["article_id"]})
 
-    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[NewEvent]:
         # Map each comment to its article. For a comment that only the log has, `fact` has saved the article's id in `keep`.
         articles = {key: int(in_log.parts[TEXT].keep["article_id"]) for key, in_log in logged.items() if in_log.parts}
         articles |= dict(Comment.objects.filter(id__in=logged).values_list("id", "article_id"))
@@ -68,7 +59,7 @@ class Comments(Table):
             # `note_deletion` returns whether the log still shows this comment, which the database has deleted or hidden.
             if comment_id in visible or in_log.note_deletion(make_event(comment, thread)):
                 set_versions(thread, comment_version=in_log.version_for(make_event(comment, thread)))
-                yield Restated(make_event(comment, thread))
+                yield make_event(comment, thread)
 
 
 def lock_threads(article_ids: Collection[int]) -> dict[int, Thread]:

@@ -1,16 +1,14 @@
-"""Evicts the articles of past days when Valkey is nearly full, without waiting for the hourly job `tasks.prune`.
+"""Evicts expired articles when Valkey is nearly full, without waiting for the hourly job `tasks.prune`.
 
-A rebuild or an import brings in articles of days that are no longer shown, and those must not crowd out the days that are.
+A rebuild or an import brings in articles that are too old for every list, and those must not crowd out the others.
 """
 
 import time
-from functools import partial
 
-from servicekit.ids import made_at
+from django.utils import timezone
 from servicekit.projections.eviction import EvictingStore, Evictor
 
-from popular import projection
-from popular.selectors import today
+from popular import projection, ranking
 
 SCAN_COUNT = 1000
 # A pass scans all keys of Valkey. If it has found nothing, the next one waits at least REST_SECONDS, and REST_FACTOR times as
@@ -18,7 +16,7 @@ SCAN_COUNT = 1000
 REST_SECONDS, REST_FACTOR = 2.0, 10
 
 
-class PastDays:
+class Expired:
     """The eviction policy (see `servicekit.projections.eviction.Policy`). `evict` scans a batch, and returns whether to go on."""
 
     def __init__(self) -> None:
@@ -42,17 +40,15 @@ class PastDays:
         return True
 
     def refresh(self, store: EvictingStore) -> bool:
-        """Do not reload evicted articles, because no event brings an article of a past day back into a list."""
+        """Do not reload evicted articles, because no event brings an expired one back into a list."""
         return False
 
 
 def _evict(store: EvictingStore, ids: list[str]) -> int:
-    first_day = projection.first_day(today())  # The oldest day that is kept. A document of an earlier day `is_over`.
-    count = store.evict(projection.ARTICLE, ids, partial(projection.is_over, first=first_day), projection.change)
-    # A new like or comment of an evicted article creates a document with only counts. Evict those by the time in their ids.
-    old_ids = [article_id for article_id in ids if made_at(int(article_id)).date() < first_day]
-    return count + store.evict(projection.ARTICLE, old_ids, lambda document: "content" not in document, projection.change)
+    now = timezone.now()
+    expired_ids = [article_id for article_id in ids if projection.is_expired(article_id, now)]
+    return store.evict(projection.ARTICLE, expired_ids, can_go=lambda document: True, change=ranking.change)
 
 
 def make_evictor() -> Evictor:
-    return Evictor(PastDays())
+    return Evictor(Expired())

@@ -37,8 +37,8 @@ def views_import(records: Iterable[dict[str, Any]]) -> int:
         for record in records:
             fields = serializer.run_validation(record)
             views = counted.setdefault(fields["article_id"], Views(article_id=fields["article_id"]))
-            views.change(fields["view_count"], fields["counted_at"])  # Sets the total, and increments the version.
-            views.viewer_count = fields["viewer_count"]
+            views.view_count, views.viewer_count = fields["view_count"], fields["viewer_count"]
+            views.view_version += 1
             new_events.append((events.viewed(views), fields["counted_at"]))
         publish_all(new_events)
         Views.objects.bulk_create(counted.values())

@@ -7,7 +7,7 @@ again, and one that is killed afterwards also finds the marker. Either way, each
 import logging
 import threading
 import time
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from django.db import DatabaseError, IntegrityError, close_old_connections, connection
 from redis import RedisError
@@ -21,7 +21,7 @@ log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 2.0
 # How long markers are kept. A written batch leaves Valkey at once, so only a longer Valkey outage could count it twice.
 BATCH_RETENTION = timedelta(days=1)
-COUNTS = ("view_count", "view_version", "first_day_count", "first_day_version", "first_day_at", "viewer_count")
+COUNTS = ("view_count", "view_version", "viewer_count")
 
 
 class ViewCounter:
@@ -75,7 +75,7 @@ def write(batch: valkey.Batch) -> dict[int, int]:
             Views.objects.bulk_create([Views(article_id=article_id) for article_id in batch.views], ignore_conflicts=True)
             changed = list(Views.objects.select_for_update().filter(article_id__in=batch.views).order_by("article_id"))
             for views in changed:
-                _add(views, batch, counted_at)
+                _add(views, batch)
                 views.save(update_fields=COUNTS)  # `bulk_update` takes longer to build its CASE expressions.
                 publish(events.viewed(views), time=counted_at)
     except IntegrityError:
@@ -84,10 +84,11 @@ def write(batch: valkey.Batch) -> dict[int, int]:
     return {views.article_id: views.view_count for views in changed}
 
 
-def _add(views: Views, batch: valkey.Batch, counted_at: datetime) -> None:
+def _add(views: Views, batch: valkey.Batch) -> None:
     if views.view_count == 0 and viewers.seconds_left(views.article_id):
         views.viewer_count = 0
-    views.change(views.view_count + batch.views[views.article_id], counted_at)
+    views.view_count += batch.views[views.article_id]
+    views.view_version += 1
     if views.viewer_count is not None:
         # The sketch of a large audience is an estimate, which could otherwise exceed the views.
         views.viewer_count = min(views.viewer_count + batch.viewers.get(views.article_id, 0), views.view_count)

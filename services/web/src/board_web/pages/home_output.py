@@ -59,7 +59,7 @@ class HomeArticleOutput(HomeEntryFields):
 class HomePopularOutput(HomeEntryFields):
     article_id = IdField()
     score = serializers.FloatField()
-    is_emptied = serializers.BooleanField(default=False, help_text="Whether its author has deleted it or left. Comments stay.")
+    is_emptied = serializers.BooleanField(default=False, help_text="Always false, because emptied posts are left out.")
 
 
 class RankedTermOutput(serializers.Serializer[Any]):

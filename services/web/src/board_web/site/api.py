@@ -3,7 +3,6 @@
 from typing import Any
 
 from django.conf import settings
-from django.utils.timezone import get_current_timezone_name
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.permissions import AllowAny
@@ -36,6 +35,6 @@ class SiteView(APIView):
     def get(self, request: Request) -> Response:
         """The site's name, rules and address."""
         site = current.site
-        found = {"name": site.name, "tagline": site.tagline, "rules": site.rules, "time_zone": get_current_timezone_name()}
+        found = {"name": site.name, "tagline": site.tagline, "rules": site.rules, "time_zone": settings.TIME_ZONE}
         audience = {"is_public": bool(settings.PUBLIC_URL), "is_club": mode.is_club()}
         return Response(SiteOutput({**found, "url": absolute(None, ""), **audience}).data)

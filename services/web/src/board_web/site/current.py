@@ -46,6 +46,7 @@ class Current:
         """Store these fields of the site, and leave the others as they are."""
         Site.objects.update_or_create(id=ONLY_ID, defaults=fields)
         self.load()
+        zone.announce()
         own_changes.announce()
 
     def mark_saved(self, step: Step) -> None:
@@ -62,7 +63,7 @@ class Current:
         try:
             for load in (self.load, *loaders):
                 load()
-            pause = RELOAD_SECONDS
+            pause = RELOAD_SECONDS if zone.announce() else RETRY_SECONDS
         except Error as error:
             log.warning("the board's name and rules are not known: %s", error)
             pause = RETRY_SECONDS

@@ -1,10 +1,15 @@
-"""The site's time zone (ADR 0144): the variable BOARD_ZONE if it is set, else the stored choice of staff, else Asia/Seoul."""
+"""The site's time zone (ADR 0144): the variable BOARD_ZONE if it is set, else the stored choice of staff, else Asia/Seoul.
+
+`settings.TIME_ZONE` has its name. Django's `get_current_timezone_name` would call a zone such as Etc/GMT+3 "-03".
+"""
 
 import zoneinfo
 from functools import cache
 
+from board_rules import site_zone
 from django.conf import settings
 from django.utils import timezone
+from redis import RedisError
 
 
 @cache
@@ -17,6 +22,15 @@ def apply(stored: str) -> None:
     """Make the site's zone Django's default. `timezone.activate` would reach one thread, and none of the worker's."""
     # A restored backup may name a zone that this machine does not know.
     name = stored if stored and not settings.ZONE_IS_FIXED and stored in names() else settings.BOARD_ZONE
-    if name != timezone.get_default_timezone_name():
+    if name != settings.TIME_ZONE:
         settings.TIME_ZONE = name
         timezone.get_default_timezone.cache_clear()  # type: ignore[attr-defined]
+
+
+def announce() -> bool:
+    """Tell the other services the zone that `apply` has set. Return False if Valkey is down, which other parts report."""
+    try:
+        site_zone.announce(settings.TIME_ZONE)
+    except RedisError:
+        return False
+    return True

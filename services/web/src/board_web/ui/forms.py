@@ -6,7 +6,7 @@ from typing import Any
 from board_rules.decisions.models import REASON_MAX
 from django import forms
 from django.conf import settings
-from django.utils.timezone import get_current_timezone_name, localtime
+from django.utils.timezone import localtime
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 from servicekit.rest.normalizing import MARKS_MAX, TooManyMarks, nfc
@@ -178,10 +178,10 @@ class ZoneField(forms.ChoiceField):
     """The site's time zone, which BOARD_ZONE can fix. If a POST leaves it out, it is empty. `zone.js` proposes the browser's."""
 
     def __init__(self) -> None:
-        name, is_fixed = get_current_timezone_name(), settings.ZONE_IS_FIXED
+        name, is_fixed = settings.TIME_ZONE, settings.ZONE_IS_FIXED
         choices = [(choice, choice.replace("_", " ")) for choice in ([name] if is_fixed else zone.names())]
         super().__init__(label=_("Time zone"), choices=choices, initial=name, required=False, disabled=is_fixed)
-        self.help_text = _("For pages, mails and digests. The days of popular posts follow the server’s setting BOARD_ZONE.")
+        self.help_text = _("For pages, mails, digests and the days of popular posts.")
         if is_fixed:
             self.help_text = _("It was chosen when the board was started, with BOARD_ZONE, so it cannot be changed here.")
 

@@ -19,9 +19,9 @@ from servicekit.consuming.positions import Partition
 from servicekit.envelope import CONTENT_TYPE
 from servicekit.outbox import keys, position_table, records
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.publishing import unit_of_work
+from servicekit.outbox.publishing import NewEvent, unit_of_work
 from servicekit.outbox.sending.partitioning import Partitioner
-from servicekit.upkeep.republishing.tables import Logged, Restated, Table, fact_of
+from servicekit.upkeep.republishing.tables import Logged, Table, fact_of
 
 BATCH_ROWS = 250
 # How long rows stay locked while Kafka has not acknowledged their events. Writers must not wait for a broker that is down.
@@ -49,15 +49,13 @@ class Consumed:
         return offset < self.ends.get(partition, 0) and (*partition, offset) not in self.dead_letters
 
 
-def is_redundant(table: Table, logged: Mapping[int, Logged], restated: Restated) -> bool:
-    """Return whether consumers have applied an event equal to `restated`. `logged` is the log's state of each row, by its id."""
-    fact = fact_of(table, restated.event)  # the value that the event gives one part of a row, such as its like count
+def is_redundant(table: Table, logged: Mapping[int, Logged], event: NewEvent) -> bool:
+    """Return whether consumers have applied an event equal to this one. `logged` is the log's state of each row, by its id."""
+    fact = fact_of(table, event)  # the value that the event gives one part of a row, such as its like count
     in_log = logged.get(fact.row_id)
     # The event is needed if the log lacks the row or this part, differs from the database, or a consumer has missed an event.
     if in_log is None or in_log.is_corrected or not in_log.is_applied or (part := in_log.parts.get(fact.part)) is None:
         return False
-    if restated.time is not None:  # a backdated event with a post's count after its first day; `part.first` is the log's
-        return part.first is not None and (part.first.time, part.first.number) == (restated.time, fact.value)
     return part.digest == fact.digest
 
 

@@ -222,11 +222,9 @@ class _Run:
         logged = self._summary.logged(table, ids)  # each row's state in the log; `restate` flags those that differ
         run = self._result.run
         with unit_of_work():  # a database transaction
-            restated = list(table.restate(logged))  # locks the rows, and returns their state as (event, time or None)
-            # Rankings use a post's counts on its first day. If the clock was set back, current counts could be dated to that
-            # day, so the events are never dated earlier than the log's latest event.
-            present = max(now(), run, self._summary.latest)
-            rows = [outbox_row(event, time or present, republished=run) for event, time in restated]
+            restated = list(table.restate(logged))  # locks the rows, and returns their state as events
+            present = now()
+            rows = [outbox_row(event, present, republished=run) for event in restated]
             if sender is not None:
                 changed = {row.key for row, new in zip(rows, restated, strict=True) if not bulk.is_redundant(table, logged, new)}
                 rows = sender.send(rows, changed)

@@ -7,19 +7,16 @@ as an article's content or its like count. An unnamed temporary SQLite file keep
 import json
 import sqlite3
 from collections.abc import Sequence
-from datetime import UTC, datetime
 
 from servicekit.envelope import Envelope
-from servicekit.upkeep.republishing.tables import CONFLICT, Count, Logged, LoggedPart, Table, day_of
+from servicekit.upkeep.republishing.tables import CONFLICT, Logged, LoggedPart, Table
 
 # Events with larger numbers are ignored: no service's columns can hold them, so no service has published them.
 NUMBER_MAX = 2**63 - 2
 # `tbl` is an index into the `Summary`'s tables, and `id` a row's id. `keep` is JSON with the fields that are needed to publish
-# the row's deletion. `first` has each counter's value (`number`) at the end of the first day on which it changed: popular posts
-# are ranked by that value. `unapplied` lists the rows with an event that a consumer may have missed.
+# the row's deletion. `unapplied` lists the rows with an event that a consumer may have missed.
 _SCHEMA = """
     CREATE TABLE newest (tbl, id, part, version, digest, keep, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
-    CREATE TABLE first (tbl, id, part, day, time, version, number, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
     CREATE TABLE unapplied (tbl, id, PRIMARY KEY (tbl, id)) WITHOUT ROWID;
 """
 # A higher version wins. Two different values with the same version give the digest CONFLICT, which equals no real one.
@@ -29,15 +26,7 @@ _UPSERT_NEWEST = f"""
         version = excluded.version, keep = excluded.keep
     WHERE excluded.version >= version
 """  # noqa: S608 - CONFLICT is a constant
-_UPSERT_FIRST_COUNT = """
-    INSERT INTO first VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
-        day = excluded.day, time = excluded.time, version = excluded.version, number = excluded.number
-    WHERE excluded.day < day OR (excluded.day = day AND excluded.version > version)
-"""
-_READ = """
-    SELECT id, part, newest.version, digest, keep, time, first.version, number FROM newest LEFT JOIN first USING (tbl, id, part)
-    WHERE tbl = ? AND id BETWEEN ? AND ?
-"""
+_READ = "SELECT id, part, version, digest, keep FROM newest WHERE tbl = ? AND id BETWEEN ? AND ?"
 
 
 class Summary:
@@ -47,8 +36,6 @@ class Summary:
         self._tables = tables
         self._database = sqlite3.connect("")  # the empty name creates a temporary file
         self._database.executescript(_SCHEMA)
-        # The latest time of any event that was added.
-        self.latest = datetime.fromtimestamp(0, UTC)
 
     def close(self) -> None:
         self._database.close()
@@ -60,23 +47,16 @@ class Summary:
     def take(self, event: Envelope, *, is_applied: bool = True) -> None:
         """Add an event of the log. `is_applied` is false if a consumer may have missed it."""
         version = event.aggregateversion or 0
-        self.latest = max(self.latest, event.time)
         for table_index, table in enumerate(self._tables):
             if event.type not in table.types:
                 continue
             fact = table.fact(event.type, event.data)  # which part of which row the event describes, and its value
-            if max(fact.row_id, version, fact.value if fact.is_count else 0) > NUMBER_MAX:
+            if max(fact.row_id, version) > NUMBER_MAX:
                 continue
             key = (table_index, fact.row_id, fact.part)
             self._database.execute(_UPSERT_NEWEST, (*key, version, fact.digest, json.dumps(fact.keep)))
             if not is_applied:
                 self._database.execute("INSERT OR IGNORE INTO unapplied VALUES (?, ?)", (table_index, fact.row_id))
-            # `republished` is the start of the earlier republish that sent the event. Such an event only repeats the total, so it
-            # says nothing about the first day, unless it is backdated: then it carries the first day's count.
-            if fact.is_count and (event.republished is None or event.time < event.republished):
-                self._database.execute(
-                    _UPSERT_FIRST_COUNT, (*key, str(day_of(event.time)), event.time.isoformat(), version, fact.value)
-                )
 
     def ids(self, table: Table, after: int, limit: int) -> list[int]:
         """Return up to `limit` row ids above `after` that occur in the log, in ascending order."""
@@ -90,8 +70,6 @@ class Summary:
         unapplied = {
             row_id for (row_id,) in self._database.execute("SELECT id FROM unapplied WHERE tbl = ? AND id BETWEEN ? AND ?", span)
         }
-        rows = self._database.execute(_READ, span)
-        for row_id, part, version, digest, keep, first_time, first_version, first_number in rows:
-            count = Count(datetime.fromisoformat(first_time), first_version, first_number) if first_time is not None else None
-            parts[row_id][part] = LoggedPart(version, digest, json.loads(keep), count)
+        for row_id, part, version, digest, keep in self._database.execute(_READ, span):
+            parts[row_id][part] = LoggedPart(version, digest, json.loads(keep))
         return {row_id: Logged(table, row_parts, is_applied=row_id not in unapplied) for row_id, row_parts in parts.items()}

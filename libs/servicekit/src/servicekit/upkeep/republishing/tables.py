@@ -7,24 +7,17 @@ such as an article's content and its like count. `Fact` makes the events in the 
 import hashlib
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta
-from itertools import groupby
-from operator import itemgetter
-from typing import Any, ClassVar, NamedTuple
-from zoneinfo import ZoneInfo
+from typing import Any, ClassVar
 
 from django.conf import settings
-from django.db.models import Model, QuerySet
+from django.db.models import Model
 from django.utils.module_loading import import_string
 
 from servicekit.envelope import KINDS, SOURCES, BadEvent
-from servicekit.outbox.publishing import NewEvent, now
+from servicekit.outbox.publishing import NewEvent
 
-# Popular posts are ranked by their counts (views, likes) at the end of their first day. While that day is less than FIRST_DAYS
-# ago, its count is republished in addition to the current count. Rankings are kept for a shorter time.
-FIRST_DAYS = 9
 # This replaces the digest if the log has two different values with the same version.
 CONFLICT = ""
 
@@ -34,63 +27,26 @@ class Fact:
     """The value that an event gives one part of a row. Events with the same meaning have equal values.
 
     `keep` has the fields that are needed to publish the row's deletion. It goes into a temporary file, so it must not hold
-    user-written text. `is_count` marks a counter whose value at the end of its first day matters to consumers.
+    user-written text.
     """
 
     row_id: int
     part: str
     value: Any
     keep: Mapping[str, str] = field(default_factory=dict)
-    is_count: bool = False
 
     @property
     def digest(self) -> str:
         return hashlib.blake2b(json.dumps(self.value).encode(), digest_size=12).hexdigest()
 
 
-def day_of(time: datetime) -> date:
-    """Return the date of a time in the time zone BOARD_ZONE."""
-    return time.astimezone(ZoneInfo(settings.BOARD_ZONE)).date()
-
-
-def is_recent(time: datetime) -> bool:
-    return now() - time < timedelta(days=FIRST_DAYS)
-
-
-class Count(NamedTuple):  # a counter's value (`number`) and version after its change at `time`
-    time: datetime
-    version: int
-    number: int
-
-
-def first_count(times: Iterable[datetime]) -> Count | None:
-    """Return a counter's value at the end of its first day, given the sorted times of its increments.
-
-    `times` lacks increments that were undone, such as withdrawn likes. So the counter's version on that day is unknown, and its
-    value is used instead. That is never too high, because each increment raised the version.
-    """
-    count = None
-    for number, time in enumerate(times, start=1):
-        if count is not None and day_of(time) != day_of(count.time):
-            break
-        count = Count(time, number, number)
-    return count
-
-
-def first_counts(rows: QuerySet[Any], group_field: str) -> dict[int, Count | None]:
-    """Return `first_count` of the rows' `created_at` for each value of `group_field`, with one query for all of them."""
-    times = rows.order_by(group_field, "created_at").values_list(group_field, "created_at").iterator()
-    return {key: first_count(time for _, time in group) for key, group in groupby(times, itemgetter(0))}
-
-
 @dataclass(frozen=True)
 class LoggedPart:
-    """The newest state of one part of a row in the log. For a counter, `first` is its value at the end of its first day."""
+    """The newest state of one part of a row in the log."""
 
     version: int
     digest: str
     keep: Mapping[str, str]
-    first: Count | None
 
 
 def fact_of(table: "Table", event: NewEvent) -> Fact:
@@ -132,20 +88,6 @@ class Logged:
         self.is_gone = fact.part in self.parts and self.parts[fact.part].digest != fact.digest  # equal: deleted in the log too
         return self.is_gone
 
-    def first(self, part: str, own: Count | None) -> Count | None:
-        """Return a part's count at the end of its first day, from the log or the database (`own`), while it is recent."""
-        in_log = self.parts.get(part)
-        counts = [count for count in (in_log.first if in_log is not None else None, own) if count is not None]
-        first_day = min(counts, key=lambda count: (day_of(count.time), -count.version), default=None)  # earliest day, then newest
-        return first_day if first_day is not None and is_recent(first_day.time) else None
-
-
-class Restated(NamedTuple):
-    """An event to republish. With a `time` it is backdated, for a first day's count; without, it has the current state."""
-
-    event: NewEvent
-    time: datetime | None = None
-
 
 class Table(ABC):
     """Describes how to republish rows with integer primary keys. `types` are the event types that describe them."""
@@ -158,7 +100,7 @@ class Table(ABC):
         """Return the fact in an event of one of `types`."""
 
     @abstractmethod
-    def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+    def restate(self, logged: Mapping[int, Logged]) -> Iterator[NewEvent]:
         """In a transaction: lock the rows with these ids, raise their versions where needed, and yield their whole state.
 
         For an id that only the log has, yield its deletion.

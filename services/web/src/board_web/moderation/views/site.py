@@ -4,10 +4,10 @@ import hashlib
 from typing import Any
 
 from django import forms
+from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse
-from django.utils.timezone import get_current_timezone_name
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_safe
 
@@ -50,7 +50,7 @@ class SiteForm(Form):
 def site_form(request: HttpRequest | None = None) -> SiteForm:
     """Build the form. Two page sections submit it, so a field that a POST leaves out keeps its stored value."""
     site = current.load()  # The site's settings row.
-    stored = {field: getattr(site, column) for field, column in COLUMNS.items()} | {"zone": get_current_timezone_name()}
+    stored = {field: getattr(site, column) for field, column in COLUMNS.items()} | {"zone": settings.TIME_ZONE}
     form = SiteForm(stored | request.POST.dict(), request.FILES) if request and request.POST else SiteForm(initial=stored)
     form.fields["zone"] = ZoneField()
     return form

@@ -20,7 +20,6 @@ from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
 from servicekit.rest.fields import ID_MAX, parse_id
 from servicekit.rest.problems import Unavailable
-from servicekit.upkeep.republishing.tables import day_of
 
 from board_web.accounts import former_names
 from board_web.accounts.models import User
@@ -382,7 +381,7 @@ def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
 @cached_for_guests
 def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     """Show the popular posts of a day or of `?period`. The default is the shortest period that has any."""
-    today = day_of(timezone.now())  # The popular service counts days in BOARD_ZONE, which may not be the site's zone.
+    today = timezone.localdate()
     days = [today - timedelta(days=back) for back in range(POPULAR_DAYS)]
     blocked = ids_blocked_by(user_of(request))
     chosen_day = _parse_day(day, days) if day is not None else None
@@ -400,7 +399,7 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
         "days": days,
         "shown": chosen_day,
         "today": today,
-        "zone": settings.BOARD_ZONE,
+        "zone": settings.TIME_ZONE,
     }
     return render(request, "pages/popular.html", context)
 
