@@ -1,8 +1,20 @@
 """Django app configuration of visits: the record of which threads a member has read."""
 
+from typing import TYPE_CHECKING
+
 from servicekit.app_config import ServiceConfig
+
+if TYPE_CHECKING:
+    from servicekit.runtime.processes import Component
+
+
+def make_viewer_repair() -> "Component":
+    from board_web.visits import lost_viewers
+
+    return lost_viewers.Repair(lost_viewers.RETRY_SECONDS)
 
 
 class VisitsConfig(ServiceConfig):
     name = "board_web.visits"
     label = "visits"
+    worker_components = (make_viewer_repair,)
