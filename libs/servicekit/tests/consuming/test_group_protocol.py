@@ -93,6 +93,7 @@ def test_consumer_falls_back_to_classic_after_two_rejections_by_the_brokers(
             wait_until(lambda: len(choices()) >= 4, "the second refusal")
             assert_consumes_with(kafka, name, diary, CLASSIC)
     assert choices() == ["consumer", "classic"] * 2
+    assert "Traceback" not in caplog.text
 
 
 @pytest.mark.usefixtures("prompt_commits")

@@ -11,10 +11,10 @@ from unittest.mock import Mock
 import pytest
 from django.db import Error, InterfaceError, OperationalError, ProgrammingError
 from servicekit.inbox import outages
-from servicekit.inbox.outages import is_outage
+from servicekit.inbox.outages import must_wait
 
 
-def caused_by(kind: type[Exception], **code: str) -> Error:
+def caused_by(kind: type[Exception], **code: str | int) -> Error:
     """Return a Django error whose cause is a driver's error with this attribute for its code."""
     error = OperationalError()
     error.__cause__ = kind()
@@ -22,10 +22,13 @@ def caused_by(kind: type[Exception], **code: str) -> Error:
     return error
 
 
-def test_locked_full_or_unreadable_sqlite_is_an_outage() -> None:
+def test_locked_full_or_unreadable_sqlite_is_waited_out() -> None:
     passing = ["BUSY", "LOCKED", "FULL", "IOERR_WRITE", "CANTOPEN", "READONLY_DBMOVED", "PROTOCOL", "CORRUPT", "NOTADB"]
-    errors = {name: caused_by(sqlite3.Error, sqlite_errorname=f"SQLITE_{name}") for name in [*passing, "ERROR", "TOOBIG"]}
-    assert [name for name, error in errors.items() if is_outage(error, of_handler=True)] == passing
+    errors = {
+        name: caused_by(sqlite3.Error, sqlite_errorcode=getattr(sqlite3, f"SQLITE_{name}"))
+        for name in [*passing, "ERROR", "TOOBIG"]
+    }
+    assert [name for name, error in errors.items() if must_wait(error, of_handler=True)] == passing
 
 
 @pytest.mark.parametrize("attribute", ["sqlstate", "pgcode"])  # The attribute of psycopg 3, and that of psycopg2.
@@ -35,14 +38,18 @@ def test_a_statement_timeout_of_postgresql_is_the_events_fault_only_in_a_handler
     passing = ["08006", "25006", "40001", "40003", "40P01", "53000", "53100", "53200", "53300", "55P03", "57P01", "58030"]
     # 57014 is a statement timeout. The other three are exceeded limits and a violated constraint, which waiting does not cure.
     errors = {code: caused_by(Exception, **{attribute: code}) for code in [*passing, "57014", "53400", "54000", "40002"]}
-    found = [code for code, error in errors.items() if is_outage(error, of_handler=of_handler)]
+    found = [code for code, error in errors.items() if must_wait(error, of_handler=of_handler)]
     assert found == (passing if of_handler else [*passing, "57014"])
 
 
 def test_an_error_without_a_code_is_judged_by_its_text() -> None:
     errors = [InterfaceError("connection already closed"), InterfaceError("bad parameter"), ProgrammingError("connection")]
     errors += map(OperationalError, ("no such table", "t has no column x", "syntax error", "the server is gone"))
-    assert [error for error in errors if is_outage(error, of_handler=True)] == [errors[0], errors[-1]]
+    assert [error for error in errors if must_wait(error, of_handler=True)] == [errors[0], errors[-1]]
+
+
+def test_a_refused_login_is_not_the_fault_of_the_event() -> None:
+    assert must_wait(OperationalError('FATAL:  password authentication failed for user "shop"'), of_handler=True)
 
 
 def test_only_a_broken_connection_outside_of_a_transaction_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -49,10 +49,10 @@ def test_component_pauses_unless_more_work_is_waiting(steps_of):
     assert steps_of(Scripted([True, False, None], 5, initial_delay_seconds=2)) == [2, "run", 0, "run", 5, "run", 5]
 
 
-@pytest.mark.parametrize("error", [OperationalError("gone"), InterfaceError("gone"), OSError("gone")])
+@pytest.mark.parametrize("error", [OperationalError("gone"), InterfaceError("connection already closed"), OSError("gone")])
 def test_a_temporary_error_is_logged_and_retried_with_new_connections(steps_of, caplog, error):
     assert steps_of(Scripted([True, error, None], 5, errors=(OSError,))) == [0, "run", 0, "run", "close", 5, "run", 5]
-    assert caplog.messages == ["sweeper failed, and runs again in 5 s: gone"]
+    assert caplog.messages == [f"sweeper failed, and runs again in 5 s: {error}"]
 
 
 def test_unexpected_error_ends_the_component(steps_of):

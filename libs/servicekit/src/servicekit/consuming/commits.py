@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from servicekit.consuming.positions import Partition
+from servicekit.runtime.outages import is_kafka_outage
 from servicekit.runtime.project import commit_interval_ms
 
 log = logging.getLogger("servicekit.consuming.runner")
@@ -83,7 +84,8 @@ class OffsetCommits:
     def on_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
         """The client's callback with the result of a commit. Partitions whose commit has failed are committed again."""
         self._is_in_flight = False
-        failed = {(p.topic, p.partition): error or p.error for p in partitions if error is not None or p.error is not None}
+        failed = {(p.topic, p.partition): cause for p in partitions if (cause := error or p.error) is not None}
         if failed:
-            log.warning("the offsets were not committed: %s", next(iter(failed.values())))
+            cause = next(iter(failed.values()))
+            log.log(logging.WARNING if is_kafka_outage(cause) else logging.ERROR, "the offsets were not committed: %s", cause)
             self.add_urgent(failed.keys() & self._positions.keys())

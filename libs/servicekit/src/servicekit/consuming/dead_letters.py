@@ -81,7 +81,7 @@ class DeadLetters:
             # After a fatal error the producer would refuse everything, and a queued letter must not arrive after its retry.
             producer.purge()
             self._producer = None
-            raise DeadLetterFailed(f"the dead letter was not acknowledged: {error.str()}")
+            raise DeadLetterFailed(f"the dead letter was not acknowledged: {error.str()}") from KafkaException(error)
         metrics.count("board_dead_letters_total", self._group)
         log.error("dead letter from %s-%s at offset %s: %s", message.topic(), message.partition(), message.offset(), reason)
 

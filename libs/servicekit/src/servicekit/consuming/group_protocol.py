@@ -32,6 +32,10 @@ REFUSALS_MAX = 2
 CREATE_SECONDS = 1.0  # How long to wait for a topic that the broker creates automatically after a Metadata request.
 
 
+class JoinRefused(Exception):
+    """The brokers have refused a join with KIP-848. librdkafka calls that fatal, but a classic client can still join."""
+
+
 class GroupProtocol:
     """Chooses the protocol for each of the clients that one `GroupConsumer` creates in the course of its run."""
 
@@ -78,12 +82,13 @@ class GroupProtocol:
     def check_fatal(self, messages: Iterable[Message]) -> None:
         """Raise KafkaException for a fatal error among the messages, which librdkafka reports only once.
 
-        Brokers may have KIP-848 off, or refuse it for this group. So if the first join with it fails, the next client is classic.
+        Brokers may have KIP-848 off, or refuse it for this group. So if the first join with it fails, this raises JoinRefused,
+        and the next client is classic.
         """
         for message in messages:
             if (error := message.error()) is not None and error.code() == KafkaError._FATAL:
                 self._was_refused = self.name == CONSUMER and not self._has_joined
-                raise KafkaException(error)
+                raise JoinRefused(error) if self._was_refused else KafkaException(error)
 
     def check_topics(self, consumer: Consumer, unassigned: Iterable[str], stop: threading.Event) -> None:
         """Raise KafkaException if a topic is missing. Unlike a classic consumer, one of KIP-848 does not report that itself."""

@@ -107,7 +107,7 @@ class Membership:
         self._protocol.check_topics(consumer, set(self._subscribed) - assigned, stop)
 
     def check_messages(self, messages: list[Message]) -> list[Message]:
-        """Return a poll's messages without harmless errors about the subscription. Raises KafkaException for a fatal one."""
+        """Return a poll's messages without harmless errors about the subscription. Raises a fatal one; see `check_fatal`."""
         self._protocol.check_fatal(messages)
         return messages if self._missing is None else without_unmatched_patterns(messages)
 

@@ -24,6 +24,7 @@ from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged
 from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
 from servicekit.consuming.failures import FailedRecords, TooManyDeadLetters
+from servicekit.consuming.group_protocol import JoinRefused
 from servicekit.consuming.membership import Membership
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Projection
 from servicekit.consuming.progress import ReadingProgress, known_ends
@@ -32,6 +33,7 @@ from servicekit.consuming.retries import Retries, RetryPolicy
 from servicekit.consuming.subscriptions import is_unwanted_dead_letter_topic
 from servicekit.envelope import NewerVersion
 from servicekit.runtime.linger import Linger
+from servicekit.runtime.outages import log_failure
 
 log = logging.getLogger(__name__)
 BATCH = 200
@@ -101,9 +103,9 @@ class GroupConsumer:
                 self._problem = str(error)
                 log.critical("%s", error)
                 stop.wait()
-            except (DependencyDown, DeadLetterFailed, TopicChanged, KafkaException) as error:
+            except (DependencyDown, DeadLetterFailed, TopicChanged, JoinRefused, KafkaException) as error:
                 self._problem = str(error)
-                log.warning("%s restarts: %s", self.name, error)
+                log_failure(log, error, "%s restarts", self.name)
                 stop.wait(self._back_off())
 
     def _consume(self, stop: threading.Event) -> None:
@@ -154,7 +156,7 @@ class GroupConsumer:
     def _pause_until_recovered(self, consumer: Consumer, error: DependencyDown, stop: threading.Event) -> None:
         """Pause all partitions until the store responds again, and keep polling to stay a member of the group."""
         self._problem = str(error)
-        log.warning("paused: %s", error)
+        log_failure(log, error, "paused")
         # librdkafka keeps a partition paused even if it is revoked and assigned again, so collect all that are paused here.
         paused: set[Partition] = set()
         while not stop.is_set():

@@ -13,6 +13,7 @@ from django.db import DatabaseError
 
 from servicekit.ids import EPOCH, SEQUENCE_BITS, WORKER_BITS, leases
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.outages import is_database_outage
 
 EPOCH_MS = int(EPOCH.timestamp() * 1000)
 SEQUENCE_MAX = (1 << SEQUENCE_BITS) - 1
@@ -89,6 +90,8 @@ class Generator:
             self._number = self._take(holder, now)
             self._holder = holder
         except DatabaseError as error:
+            if not is_database_outage(error):
+                raise
             if self._number is not None and now < self._expires_ms:
                 return  # The lease still holds; the next id tries again.
             raise LeaseLost(f"the worker number cannot be leased: {error}") from error

@@ -28,7 +28,7 @@ NOT_ACKNOWLEDGED = "NOT_ACKNOWLEDGED"
 NO_HISTORY = "NO_PARTITION_HISTORY"
 _RAISED = "! "  # The prefix of a refusal that quotes a Python exception.
 # Errors that affect a whole topic (OF_TOPIC) or a single event (OF_EVENT), by librdkafka's names, with advice for the operator.
-# Any other error counts as a temporary outage.
+# Any other error is not the fault of a row, so the relay tries the whole batch again.
 OF_TOPIC = {
     "UNKNOWN_TOPIC_OR_PART": _MISSING,
     "UNKNOWN_TOPIC_ID": _MISSING,

@@ -170,15 +170,17 @@ class Evictor:
         return None
 
     def run(self, stop: threading.Event) -> None:
-        pause, has_failed = 0.0, False
+        pause, logged_level = 0.0, logging.NOTSET
         while not stop.wait(pause):
             try:
-                pause, has_failed = self.step(), False
+                pause, logged_level = self.step(), logging.NOTSET
             except Exception as error:
                 # Not even a damaged document may end the worker, whose consumer can go on without this component.
-                if not has_failed:
-                    log.warning("eviction is paused: %s", error, exc_info=not isinstance(error, DependencyDown | Unavailable))
-                pause, has_failed = IDLE_CHECK_SECONDS, True
+                is_outage = isinstance(error, DependencyDown | Unavailable)
+                level = logging.WARNING if is_outage else logging.ERROR
+                if level > logged_level:  # Failures in a row are logged once, but an outage must not hide a bug.
+                    log.log(level, "eviction is paused: %s", error, exc_info=not is_outage)
+                pause, logged_level = IDLE_CHECK_SECONDS, max(level, logged_level)
 
     def step(self) -> float:
         """Evict or refresh a batch of documents, and return how many seconds to wait before the next step."""

@@ -35,7 +35,7 @@ class TopicWatch(Periodic):
         self._problem: str | None = None
 
     def problem(self) -> str | None:
-        return self._problem
+        return self._problem or super().problem()
 
     def run_once(self, stop: threading.Event) -> None:
         self.check()

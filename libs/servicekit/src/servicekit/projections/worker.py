@@ -10,6 +10,7 @@ from servicekit.consuming.runner import GroupConsumer
 from servicekit.projections.projecting import configured_projection, live_store
 from servicekit.projections.store import ProjectionStore
 from servicekit.runtime import project
+from servicekit.runtime.outages import is_permanent
 from servicekit.waiting import wait_until
 
 
@@ -27,7 +28,9 @@ def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStor
     consumer = log_ends.reader(bootstrap_servers, "comparison")
     try:
         ranges = log_ends.log_ranges(consumer, topics, log_ends.TIMEOUT_SECONDS)
-    except (log_ends.TopicMissing, KafkaException):
+    except (log_ends.TopicMissing, KafkaException) as error:
+        if is_permanent(error):
+            raise
         return False
     finally:
         close_consumer(consumer)

@@ -9,13 +9,13 @@ from typing import Any
 
 from django.conf import settings
 from django.core.exceptions import PermissionDenied, RequestDataTooBig, SuspiciousOperation, TooManyFieldsSent
-from django.db import InterfaceError, OperationalError
 from django.http import Http404, HttpRequest, JsonResponse
 from rest_framework import exceptions, status
 from rest_framework.request import Request
 from rest_framework.response import Response
 
 from servicekit.db.pooled import PoolExhausted
+from servicekit.runtime.outages import is_database_outage
 
 log = logging.getLogger("servicekit.problems")
 CONTENT_TYPE = "application/problem+json"
@@ -85,7 +85,7 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
     refusal = next((_REFUSALS[kind] for kind in type(error).__mro__ if kind in _REFUSALS), None)
     if refusal is not None:
         return _problem(*refusal, what_is_allowed(error) or str(error) or refusal[1], **getattr(error, "members", {}))
-    if isinstance(error, Unavailable | OperationalError | InterfaceError):
+    if isinstance(error, Unavailable) or is_database_outage(error):
         log.warning("answered 503: %s", error)
         return _unavailable(context["request"], error)
     if isinstance(error, exceptions.APIException):

@@ -7,6 +7,8 @@ from abc import ABC, abstractmethod
 
 from django.db import Error, connections
 
+from servicekit.runtime.outages import is_permanent
+
 # A component that pauses at least this long closes its database connections first, so that they do not sit idle.
 LONG_PAUSE_SECONDS = 60.0
 STANDBY_SECONDS = 3.0  # How often a component that stands by checks whether it has to take over.
@@ -15,11 +17,13 @@ STANDBY_SECONDS = 3.0  # How often a component that stands by checks whether it 
 class Periodic(ABC):
     """Calls `run_once` until the worker stops, and pauses for `interval_seconds` between two calls.
 
-    The first call comes after `initial_delay_seconds`. Database errors and the exception classes in `errors` count as temporary:
-    they are passed to `on_error`, and the work is tried again after the usual pause. Any other exception ends the worker.
+    The first call comes after `initial_delay_seconds`. After a database error or an exception of a class in `errors`, the work is
+    tried again after the usual pause. A temporary error is passed to `on_error`. A permanent one is logged with its traceback,
+    and the worker is not ready until the work succeeds. Any other exception ends the worker.
     """
 
     name: str
+    _permanent_error: str | None = None
 
     def __init__(
         self, interval_seconds: float, *, initial_delay_seconds: float = 0.0, errors: tuple[type[Exception], ...] = ()
@@ -37,8 +41,8 @@ class Periodic(ABC):
         logger.warning("%s failed, and runs again in %g s: %s", self.name, self._interval_seconds, error)
 
     def problem(self) -> str | None:
-        """Return why the worker is not ready. By default, failures of periodic work leave it ready."""
-        return None
+        """Return why the worker is not ready. By default, temporary errors of periodic work leave it ready."""
+        return self._permanent_error
 
     def is_standby(self) -> bool:
         """Return whether another replica does this work at present. By default, every replica does it."""
@@ -57,11 +61,16 @@ class Periodic(ABC):
             polled_at = time.monotonic()
             try:
                 if self.is_standby():
-                    pause_seconds = STANDBY_SECONDS
+                    pause_seconds, self._permanent_error = STANDBY_SECONDS, None
                     continue
                 pause_seconds = 0.0 if self.run_once(stop) else self._interval_seconds
+                self._permanent_error = None
             except self._errors as error:
-                self.on_error(error)
+                if is_permanent(error):
+                    logging.getLogger(type(self).__module__).exception("%s failed, and waiting will not help", self.name)
+                    self._permanent_error = str(error)
+                else:
+                    self.on_error(error)
                 # A connection may be broken. Django opens a new one at the next query.
                 connections.close_all()
                 pause_seconds, polled_at = self._interval_seconds, None

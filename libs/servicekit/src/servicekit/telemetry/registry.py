@@ -12,6 +12,7 @@ from socketserver import TCPServer
 from django.db import connections
 from prometheus_client import CollectorRegistry, Counter, Histogram, Metric, MetricsHandler, ProcessCollector
 
+from servicekit.runtime.outages import is_database_outage
 from servicekit.telemetry import children
 from servicekit.telemetry.metrics import Sample, Source
 
@@ -92,8 +93,10 @@ class Registry(CollectorRegistry):
         for name, source in self._sources.items():
             try:
                 samples += [*source(), Sample("board_source_up", {"source": name}, 1)]
-            except Exception as error:  # noqa: BLE001 - the other metrics matter most during an outage
-                log.warning("the metrics of the source %r are left out: %r", name, error)
+            except Exception as error:
+                is_outage = is_database_outage(error)
+                level = logging.WARNING if is_outage else logging.ERROR
+                log.log(level, "the metrics of the source %r are left out: %r", name, error, exc_info=not is_outage)
                 samples.append(Sample("board_source_up", {"source": name}, 0))
         return samples
 

@@ -35,6 +35,7 @@ class Delivery:
     - `acknowledged` has the ids of the rows that Kafka has stored, and `placed` has each one's partition and offset.
     - `refused` maps each row that an immediate retry would not help to the name of its error.
     - `failed` has the rows with errors that are probably temporary, and `errors` has the messages of such errors.
+    - `cause` is the first of these errors that the client has reported, as an exception.
 
     A row that is blocked by a refused or failed row of its key is in none of these, and stays unsent.
     """
@@ -50,6 +51,7 @@ class Delivery:
         self.placed: list[tuple[OutboxEvent, int, int]] = []
         self.refused: dict[OutboxEvent, str] = {}
         self.errors: list[str] = []
+        self.cause: Exception | None = None
         self.failed: list[OutboxEvent] = []
         self._producer, self._headers, self._choose_partition = producer, headers, choose_partition
         by_key: dict[tuple[str, str], Rows] = defaultdict(deque)
@@ -141,6 +143,7 @@ class Delivery:
         else:
             self.failed.append(rows[0])
             self.errors.append(f"{rows[0].topic}: {error.str()}")
+            self.cause = self.cause or KafkaException(error)
 
     def _resend(self, rows: Rows, error: KafkaError) -> None:
         """Send a row again with the same producer, which the partition knows by now, since a later batch has succeeded."""

@@ -43,6 +43,7 @@ from servicekit.outbox.sending.relay_rows import RelayRows
 from servicekit.outbox.sending.relay_tasks import RelayTasks
 from servicekit.outbox.sending.relay_watermark import RelayWatermark
 from servicekit.runtime import crash_points, kafka_config
+from servicekit.runtime.outages import log_failure
 from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
 
 log = logging.getLogger("servicekit.outbox.relay")
@@ -158,7 +159,7 @@ class Relay:
         self._tasks.collect(delivery, task_wait_seconds if task_rows else 0)
         self._rows.mark(delivery, self._positions)
         if delivery.errors:
-            raise DeliveryFailed(delivery.errors[0], unsent_count)
+            raise DeliveryFailed(delivery.errors[0], unsent_count) from delivery.cause
         return len(events) + len(task_rows)
 
     def _send(self, events: Sequence[OutboxEvent]) -> Delivery:
@@ -173,6 +174,7 @@ class Relay:
             self._wait_for(delivery)
         except (KafkaException, ImproperlyConfigured) as error:
             delivery.errors.append(str(error))
+            delivery.cause = error.with_traceback(None)  # A reference cycle would keep the dropped producer alive.
         return delivery
 
     def _wait_for(self, delivery: Delivery, timeout_seconds: float | None = None) -> None:
@@ -204,7 +206,7 @@ class Relay:
     def _back_off(self, error: Exception, stop: threading.Event) -> None:
         """Report the error, discard what it may have broken, and wait, longer after each failure in a row."""
         self._problem = str(error)
-        log.warning("the relay restarts at the oldest unsent event: %s", error)
+        log_failure(log, error, "the relay restarts at the oldest unsent event")
         self._drop_producer()
         if isinstance(error, Error):
             self._database.close()

@@ -18,6 +18,7 @@ from servicekit.consuming.log_ends import TopicMissing
 from servicekit.outbox import position_table
 from servicekit.outbox.faults import Fault
 from servicekit.outbox.sending.relay import make_producer
+from servicekit.runtime.outages import is_permanent, log_failure
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.tables import Publisher, configured_publisher
 
@@ -37,14 +38,15 @@ class LogWatch:
 
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
+        self._problem: str | None = None
         self._warning: str | None = None
         # The (time of the fault, topic ids) for which this process last wrote the mark, so that it is written only once.
         self._marked: object = None
         self._health_was_checked = False
 
     def problem(self) -> str | None:
-        """Never make the worker unready: another component, the outbox relay, already reports when Kafka is down."""
-        return None
+        """Return the permanent error that prevents the comparison. Another component, the outbox relay, reports outages."""
+        return self._problem
 
     def warning(self) -> str | None:
         self._health_was_checked = True
@@ -63,7 +65,8 @@ class LogWatch:
                                 examiner.close()
                             self._pause(stop, is_idle=self._warning is None)
             except (KafkaException, TopicMissing, Error) as error:
-                log.debug("the log was not compared with the database: %s", error)
+                log_failure(log, error, "the log was not compared with the database", level=logging.DEBUG)
+                self._problem = str(error) if is_permanent(error) else None
                 stop.wait(INTERVAL_SECONDS)
 
     def _pause(self, stop: threading.Event, *, is_idle: bool) -> None:
@@ -92,6 +95,7 @@ class LogWatch:
                 )
                 marks.write(make_producer(), examiner.topic_ids, mark)
                 self._marked = incident
+        self._problem = None
         return is_done
 
 
