@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from article.models import Board
+from missing_tables import query_missing_table
 from service_suite import client_of
 
 pytestmark = pytest.mark.usefixtures("database")
@@ -139,3 +140,15 @@ def test_staff_can_reorder_boards_and_a_new_board_comes_last() -> None:
 def test_rejected_patch_changes_no_board(board_id: str, body: dict[str, Any], staff: bool, status: int) -> None:
     before = boards()
     assert (patch(board_id, body, staff=staff).status_code, boards()) == (status, before)
+
+
+def test_another_constraint_is_not_reported_as_a_taken_slug(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("article.services.next_id", lambda: int(NOTICES))
+    assert post(GIVEN).status_code == 500
+
+
+def test_missing_table_in_the_check_of_the_reader_gets_a_500(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("board_rules.reading.routes.scope_of", query_missing_table)
+    client = client_of(7)
+    client.raise_request_exception = False
+    assert client.get("/v1/boards").status_code == 500

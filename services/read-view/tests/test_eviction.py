@@ -18,6 +18,7 @@ from django.core.management import call_command
 from django.test import Client
 from event_histories import BEGIN, History
 from fake_owners import FakeOwners
+from missing_tables import errors_with_traceback
 from read_view import tasks
 from read_view.upkeep import eviction
 from reading_suite import Feed, consuming, ranked, wait_until_taken
@@ -230,3 +231,10 @@ def test_article_that_is_restored_during_its_refresh_stays(posts, client: Redis,
     owners.after = restore_meanwhile
     run_evictor()
     assert "100" in ranked(store, "all")
+
+
+def test_evictor_logs_a_bug_as_an_error_also_right_after_an_outage(monkeypatch, caplog) -> None:
+    evictor, step = eviction.make_evictor(), Mock(side_effect=[eviction.Unavailable("down"), KeyError("a bug")])
+    monkeypatch.setattr(evictor, "step", step)
+    evictor.run(Mock(wait=lambda seconds: step.call_count == 2))
+    assert errors_with_traceback(caplog.records) == "eviction is paused: 'a bug'"

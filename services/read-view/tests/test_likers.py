@@ -14,6 +14,7 @@ from board_events import article as article_types
 from board_rules import like_versions
 from event_histories import History, left
 from fake_owners import FakeOwners, likers_of
+from missing_tables import errors_with_traceback
 from read_view import _liker_loading, projection, results, tasks
 from read_view import owners as owners_module
 from read_view._liker_loading import LikerLoader
@@ -269,3 +270,9 @@ def test_comparison_drops_only_likers_that_disagree_with_the_count_and_loads_non
     assert projected(owners) is None
     tasks.compare()
     assert not client.exists(ENTRIES)
+
+
+def test_bug_in_a_load_is_logged_as_an_error(store: ProjectionStore, monkeypatch, caplog) -> None:
+    monkeypatch.setattr(LikerLoader, "load", Mock(side_effect=TypeError("a bug")))
+    LikerLoader(store)._take_turn("100")
+    assert "a bug" in errors_with_traceback(caplog.records)

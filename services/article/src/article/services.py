@@ -65,6 +65,8 @@ def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, reading: 
             audiences.revise()  # Make the other services drop their cached copies of who may read what.
             return board
     except IntegrityError as error:
+        if not Board.objects.filter(slug=slug).exists():
+            raise
         raise FieldConflict("slug", f"board {slug} already exists", "unique") from error
 
 

@@ -55,7 +55,8 @@ class LikerLoader:
         except Exception as error:  # Nobody waits for this thread, so its error would be lost.
             self._breaker.record_failure()
             is_outage = isinstance(error, Unavailable | DependencyDown)
-            log.warning("the likers of article %s were not loaded: %s", article_id, error, exc_info=not is_outage)
+            level = logging.WARNING if is_outage else logging.ERROR
+            log.log(level, "the likers of article %s were not loaded: %s", article_id, error, exc_info=not is_outage)
         finally:
             with self._lock:
                 self._queued_ids.discard(article_id)

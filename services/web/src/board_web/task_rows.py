@@ -5,6 +5,7 @@ duplicate, late or restored task does nothing. A row whose task was lost or dead
 """
 
 import logging
+import traceback
 import uuid
 from collections.abc import Callable
 from contextvars import ContextVar
@@ -16,6 +17,7 @@ from django.db import DatabaseError, InterfaceError, models
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.outbox.tasks import enqueue
+from servicekit.runtime.outages import is_database_outage
 
 log = logging.getLogger(__name__)
 # The pause before a retry is a quarter of the time since the request, within these bounds: an exponential back-off.
@@ -81,8 +83,12 @@ class Kind(Generic[E]):
             with write_lock():
                 unfinished.update(due_at=now() + pause if pause else None, failure=failure)
         except (DatabaseError, InterfaceError) as error:
-            log.warning("%s cannot use the database, will retry: %s", self.task, type(error).__name__)
-            return PAUSE_MIN
+            if is_database_outage(error):
+                log.warning("%s cannot use the database, will retry: %s", self.task, type(error).__name__)
+                return PAUSE_MIN
+            stack = "".join(traceback.format_tb(error.__traceback__))  # The error's message could contain personal data.
+            log.error("%s raised %s, will retry\n%s", self.task, type(error).__name__, stack)
+            return PAUSE_MAX
         return pause
 
     def _work(self, row: E) -> tuple[timedelta | None, str | None]:

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_services import BoardServices
@@ -22,6 +23,8 @@ from board_web.pictures.models import Picture
 from board_web.uploads import operations
 from django.core.files.storage import default_storage
 from django.core.files.uploadedfile import SimpleUploadedFile
+from django.db import IntegrityError
+from missing_tables import errors_with_traceback
 from page_visitor import PASSWORD, Visitor
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
@@ -335,3 +338,13 @@ def test_an_erased_author_is_not_imported_again(join: Join, services: BoardServi
     assert author_named("Gil Old") is None and not Author.objects.exists() and staff.get(page).status == 404
     assert authors.is_erased(name="Gil Old", address=ADDRESS) and digest(ADDRESS) in authors.address_keys()
     assert author_named("Hal New").pk != author.pk  # With that id, the eraser would remove Hal's texts.
+
+
+def test_a_violated_constraint_is_logged_as_an_error(
+    services: BoardServices, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    import_post(services)
+    confirmed_member()
+    monkeypatch.setattr(claims, "hand_over", Mock(side_effect=IntegrityError("a constraint")))
+    claims.HandOver().run_once(threading.Event())
+    assert "a constraint" in errors_with_traceback(caplog.records)

@@ -15,6 +15,7 @@ from board_web.staff import system
 from django.db import OperationalError
 from django.utils import translation
 from mail_club import Club, club
+from missing_tables import query_missing_table
 from page_visitor import Visitor
 from servicekit.outbox.publishing import now
 from web_tasks import run_tasks
@@ -118,4 +119,13 @@ def test_a_mail_that_cannot_be_recorded_is_not_sent_until_it_can(club: Club, tri
     with monkeypatch.context() as patch:
         patch.setattr(SentMail.objects, "bulk_create", fail)
         assert club.new_mail() == []
+    assert len(club.new_mail()) == 1
+
+
+def test_a_missing_table_is_not_taken_for_a_faster_attempt(club: Club, triggers: Any, monkeypatch: Any, caplog: Any) -> None:
+    triggers[1]()
+    with monkeypatch.context() as patch:
+        patch.setattr(SentMail.objects, "bulk_create", query_missing_table)
+        assert club.new_mail() == []
+    assert " raised " in caplog.text and "could not be recorded" not in caplog.text
     assert len(club.new_mail()) == 1

@@ -17,6 +17,7 @@ from board_web.pictures.models import Picture
 from board_web.pictures.presenting import with_galleries_and_cards
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import OperationalError
+from missing_tables import query_missing_table
 from photos import encoded, is_near, opened, photo
 from PIL import Image
 
@@ -158,3 +159,11 @@ def test_an_avatar_is_beside_texts_until_its_account_is_suspended(mina, join, gu
         assert guest.client.get(address).status_code == 200
     standing.suspend(User.objects.get(id=mina.id), by=None, reason="spam", until=None)
     assert not any(address in guest.get(path).html for path in paths)
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("module", [uses, thumbnails])
+def test_a_write_that_fails_without_an_outage_is_not_ignored(thumbnail, guest, monkeypatch, module):
+    Picture.objects.update(seen_at=None)
+    monkeypatch.setattr(module, "write_lock", query_missing_table)
+    assert guest.client.get(thumbnail).status_code == 500

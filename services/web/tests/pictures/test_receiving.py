@@ -16,8 +16,9 @@ from board_web.pictures import receiving, slots
 from board_web.pictures.slots import FairQueue, Slots
 from board_web.request_threads import RequestThreads
 from django.core.handlers.wsgi import WSGIHandler
-from django.db import connections
+from django.db import Error, connections
 from django.test.client import BOUNDARY, MULTIPART_CONTENT, ClientHandler, encode_multipart
+from missing_tables import query_missing_table
 from page_visitor import Visitor
 from photos import photo
 
@@ -133,3 +134,9 @@ def test_a_form_that_has_waited_too_long_keeps_its_text(join: Callable[..., Visi
     monkeypatch.setattr(receiving, "FairQueue", lambda total, each: FairQueue(total=0, each=each))
     exchange = Exchange(join("mina"))
     assert exchange.status == 422 and "busy with other" in exchange.text and "긴 글</textarea>" in exchange.text
+
+
+def test_a_missing_table_is_not_reported_as_a_failed_disk(join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(receiving, "_sender", query_missing_table)
+    with pytest.raises(Error, match="missing"):
+        Exchange(join("mina"))

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from django.conf import settings
 from django.core.exceptions import PermissionDenied
-from django.db import InterfaceError, OperationalError
+from django.db import Error
 from django.http import HttpRequest, HttpResponseBase, JsonResponse
 from django.utils.module_loading import import_string
 from drf_spectacular.views import SpectacularAPIView
@@ -22,6 +22,7 @@ from rest_framework.request import Request
 from servicekit.rest import problems, revocations, service_key
 from servicekit.rest.identity import KEYWORD, TokenAuthentication
 from servicekit.runtime import health
+from servicekit.runtime.outages import is_permanent
 
 from board_rules.reading.policy import STAFF, Scope, audience_of
 
@@ -129,7 +130,9 @@ class ReadingMiddleware:
             # Other methods need a token, which DRF checks.
             if rule in (Rule.SITE, Rule.POSTS) and request.method in _READS and not scope_of(request).may_enter:
                 return refusal(request, NotAuthenticated("only members may read this site; send a member's token"))
-        except (APIException, problems.Unavailable, OperationalError, InterfaceError) as error:
+        except (APIException, problems.Unavailable, Error) as error:
+            if is_permanent(error):
+                raise
             return refusal(request, error)
         return None
 

@@ -19,6 +19,7 @@ from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest import revocations
 from servicekit.rest.identity import CLOCK_SKEW
 from servicekit.runtime import change_feed
+from servicekit.runtime.outages import log_failure
 from servicekit.runtime.periodic import Periodic
 
 from board_web.accounts.models import Revocation, User
@@ -65,7 +66,7 @@ def load_if_unknown() -> None:
     except RedisError as error:
         log.warning("failed to store the revoked tokens in Valkey, which the worker will do: %s", error)
     except (DatabaseError, InterfaceError) as error:
-        log.warning("failed to read the revoked tokens from the database too: %s", error)
+        log_failure(log, error, "failed to read the revoked tokens from the database too")
     finally:
         connection.close()
 

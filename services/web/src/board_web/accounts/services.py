@@ -139,8 +139,9 @@ def account_create(
                 set_up.use_up(set_up_digest)
             user.save(force_insert=True)
             publish(events.created(user), time=user.created_at)
-    except IntegrityError as error:
-        raise _taken(name) from error
+    except IntegrityError:
+        _require_free_name(name)  # If the name is still free, another constraint has failed.
+        raise
     selectors.forget_names()  # Clears this process's cache of names.
     return user
 

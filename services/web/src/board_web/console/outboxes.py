@@ -11,8 +11,8 @@ from concurrent.futures import Future, wait
 from functools import partial
 
 from django.conf import settings
-from django.db import Error
 from servicekit.outbox import backlog
+from servicekit.runtime.outages import suppress_database_outage
 
 from board_web.clients import board
 from board_web.clients.http import part
@@ -45,10 +45,9 @@ class OutboxCounts:
         for service, url in (("article", settings.ARTICLE_URL), ("comment", settings.COMMENT_URL)):
             if service not in self._requests:
                 self._requests[service] = part(partial(_unsent, url))
-        try:
+        self._counts["web"] = None
+        with suppress_database_outage():
             self._counts["web"] = backlog.waiting().unsent
-        except Error:
-            self._counts["web"] = None
         wait(self._requests.values(), WAIT_SECONDS)
         self._collect()
 

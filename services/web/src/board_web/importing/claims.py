@@ -16,6 +16,7 @@ from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.outages import log_failure
 
 from board_web.accounts.models import Departure, User
 from board_web.clients.http import Refused, ask
@@ -199,9 +200,9 @@ class HandOver(LeaderPeriodic):
         for author in Author.objects.exclude(due_at=None).exclude(member_id__in=waiting_ids).order_by("pk"):
             try:
                 self._finish(author, stop)
-            except (Refused, Unavailable, OSError, IntegrityError) as error:  # IntegrityError: the member has just left.
+            except (Refused, Unavailable, OSError, IntegrityError) as error:  # IntegrityError: the member may have just left.
                 if author.pk not in self._failed_ids:
-                    log.warning("the texts of imported author %s are not all handed over yet, will retry: %s", author.pk, error)
+                    log_failure(log, error, "the texts of imported author %s are not all handed over yet, will retry", author.pk)
                 failed_ids.add(author.pk)
         self._failed_ids = failed_ids
 

@@ -15,6 +15,7 @@ from django.contrib.sessions.backends.db import SessionStore
 from django.db import Error, close_old_connections
 from django.http import HttpRequest, parse_cookie
 from servicekit.rest.serving.asgi import Scope
+from servicekit.runtime.outages import is_permanent
 from servicekit.runtime.valkey_async import client_for
 
 # The benchmarks import this module without Django's settings, which models need.
@@ -76,7 +77,7 @@ async def member_of(scope: Scope) -> int | None:
 
 
 async def user_of(scope: Scope) -> "User | None":
-    """Look up the user of the request's session cookie, or None for a guest. Raises NotKnown if the database fails."""
+    """Look up the user of the request's session cookie, or None for a guest. Raises NotKnown if the database is down."""
     cookies = b"; ".join(value for name, value in scope["headers"] if name == b"cookie")
     key = parse_cookie(cookies.decode("latin-1")).get(settings.SESSION_COOKIE_NAME)
     if not key:
@@ -85,6 +86,8 @@ async def user_of(scope: Scope) -> "User | None":
         async with asyncio.timeout(SESSION_SECONDS):
             return await asyncio.get_running_loop().run_in_executor(_threads, _user_of, key)
     except (TimeoutError, Error) as error:
+        if is_permanent(error):
+            raise
         log.warning("the member of a stream is not known: %r", error)
         raise NotKnown from error
 

@@ -6,11 +6,13 @@
 """
 
 import asyncio
+import logging
 from collections.abc import AsyncIterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from http import HTTPStatus
 from urllib.parse import parse_qs
 
+from django.db import Error
 from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, declared_bytes, environ_of, refuse
 
 from board_web.live import change_stream
@@ -19,6 +21,7 @@ from board_web.live.feed import Feed, TooMany, Viewer
 from board_web.live.filtering import NotAdmitted, SharedFilter, StreamFilter
 from board_web.live.pages import NoPage, Pages
 
+log = logging.getLogger(__name__)
 UPDATES_PATH, PAGE_PATH = "/live", "/live/page"
 # Added to a page's age, because it was rendered some time before the browser received it.
 ALLOWANCE_SECONDS = 3.0
@@ -83,13 +86,17 @@ class Streams:
 
     async def _follow_badge(self, scope: Scope, viewer: Viewer) -> None:
         """Check the session again before sending each new notification count, because a stream can outlive a log-out."""
-        with suppress(NotKnown):
+        try:
             while True:
                 await viewer.badge_changed.wait()
                 if await member_of(scope) != viewer.member_id:
                     break
                 viewer.badge_changed.clear()
                 self._feed.send_badge(viewer)
+        except NotKnown:
+            pass
+        except Error:  # Nobody awaits this task, so its error would be lost.
+            log.exception("the session of a stream cannot be read")
         viewer.end()
 
     def _page(self, scope: Scope, query: dict[str, list[str]]) -> AbstractAsyncContextManager[Viewer]:

@@ -23,9 +23,10 @@ from urllib.parse import urlsplit
 from django.conf import settings
 from django.core.mail import DNS_NAME, EmailMessage, EmailMultiAlternatives
 from django.core.mail.backends.smtp import EmailBackend
-from django.db import DatabaseError
+from django.db import DatabaseError, IntegrityError
 from django.utils.encoding import punycode
 from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.runtime.outages import is_database_outage
 
 from board_web import task_rows
 from board_web.accounts.models import User
@@ -299,7 +300,10 @@ class Mailer:
         try:
             with unit_of_work():
                 return SentMail.objects.bulk_create(SentMail(key, waits_until, is_counted=key == keys[0]) for key in keys)
-        except DatabaseError as error:  # Such as a duplicate key, because another attempt was faster.
+        except DatabaseError as error:
             cast("_Backend", self._backend).abort()  # The server would take QUIT for a line of the text.
             self._close()
+            is_duplicate = isinstance(error, IntegrityError)  # Another attempt was faster.
+            if not (is_duplicate or is_database_outage(error)):
+                raise
             raise Deferred(f"a mail could not be recorded ({type(error).__name__})") from None

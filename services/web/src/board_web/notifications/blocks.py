@@ -15,6 +15,7 @@ from django.db import Error, connection, transaction
 from servicekit.db.long_lists import long_list
 from servicekit.outbox.waking import WakeupListener
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.outages import log_failure
 
 from board_web.accounts.models import User
 from board_web.clients.http import Refused
@@ -67,7 +68,8 @@ def send_all() -> bool:
             except Refused as refusal:
                 log.warning("the blocks of user %d were refused, will retry: %s", changed.user_id, refusal)
                 is_done = False
-    except (Unavailable, Error):
+    except (Unavailable, Error) as error:
+        log_failure(log, error, "the blocks were not sent, will retry", level=logging.DEBUG)
         return False
     return is_done
 
@@ -84,7 +86,7 @@ def _keep_collecting() -> None:
                 _has_failed.set()  # The retry thread sends the resulting lists.
             wait_seconds = _POLL_SECONDS
         except (Refused, Unavailable, Error) as error:
-            log.debug("the changes of blocks were not collected, will retry: %s", error)
+            log_failure(log, error, "the changes of blocks were not collected, will retry", level=logging.DEBUG)
             wait_seconds = min(2 * wait_seconds, _POLL_SECONDS)
         connection.close()
 

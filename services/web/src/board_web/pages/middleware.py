@@ -9,7 +9,6 @@ from http import HTTPStatus
 from typing import cast
 
 from django.conf import settings
-from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.middleware.gzip import GZipMiddleware, re_accepts_gzip
 from django.middleware.http import ConditionalGetMiddleware
@@ -17,6 +16,7 @@ from django.utils.cache import patch_vary_headers
 from django.utils.translation import override
 from servicekit.rest.headers import FORMS
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.outages import is_database_outage
 
 from board_web.clients.http import Refused
 from board_web.markup.picture_addresses import FILE_PREFIX
@@ -92,7 +92,7 @@ class PagesMiddleware:
         """Render an error page for a view's exception. The REST API handles its own errors."""
         if isinstance(exception, Refused):
             return errors.refused(request, exception)
-        if isinstance(exception, Unavailable | OperationalError | InterfaceError):
+        if isinstance(exception, Unavailable) or is_database_outage(exception):
             return errors.unavailable(request)
         return None
 

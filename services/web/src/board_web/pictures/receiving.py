@@ -24,6 +24,7 @@ from rest_framework.exceptions import AuthenticationFailed
 from rest_framework.request import Request
 from servicekit.rest.identity import TokenAuthentication
 from servicekit.rest.serving.asgi import Message, Receive, Scope, Send, declared_bytes, environ_of, refuse
+from servicekit.runtime.outages import is_permanent
 
 from board_web import picture_sizes
 from board_web.pictures.refusals import NotTaken
@@ -102,7 +103,9 @@ class Uploads:
                 environ[CUT] = refusal.code
         except (TimeoutError, ConnectionError):  # Subclasses of OSError, which the caller handles.
             raise
-        except (OSError, Error):  # The disk or the database has failed.
+        except (OSError, Error) as error:  # The disk or the database has failed.
+            if is_permanent(error):
+                raise
             environ[CUT] = "not_stored"
         return beginning
 

@@ -7,15 +7,14 @@ import logging
 import subprocess
 import sys
 from collections.abc import Iterable
-from contextlib import suppress
 from functools import lru_cache
 from typing import IO
 
 from cachetools import TTLCache
 from django.core.files.storage import default_storage
-from django.db import OperationalError
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.outages import suppress_database_outage
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
@@ -60,7 +59,7 @@ def thumbnail_of(picture: Picture) -> bytes | None:
         return None
     finally:
         converting.decoder_lock.release()
-    with suppress(OperationalError), write_lock():  # Reading goes on while the disk is full.
+    with suppress_database_outage(), write_lock():  # Reading goes on while the disk is full.
         row.update(thumbnail=content)
     return content
 

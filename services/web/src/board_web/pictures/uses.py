@@ -7,18 +7,17 @@ a text was last seen to use the picture, or None if it was never posted.
 
 import threading
 from collections.abc import Collection, Iterator
-from contextlib import suppress
 from datetime import timedelta
 
 from board_rules.reading.policy import Scope
 from cachetools import LRUCache
 from django.conf import settings
-from django.db import OperationalError
 from django.db.models import Q
 from servicekit.db.long_lists import long_list
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.outages import suppress_database_outage
 
 from board_web.accounts.models import User
 from board_web.clients import board
@@ -63,7 +62,7 @@ def _search(kind: str, picture: Picture, reader: User | None) -> bool:
     """Return whether the reader may read one of the owner's newest texts of this kind that use the picture."""
     texts = next(_pages(kind, picture.owner, picture.id))
     if texts and picture.seen_at is None:
-        with suppress(OperationalError):  # Reading goes on while the disk is full, and the next read tries again.
+        with suppress_database_outage():  # Reading goes on while the disk is full, and the next read tries again.
             note_seen(picture.owner, {picture.id})
     for text in texts:
         if _shows(kind, int(text["id"]), picture, reader):

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from django.db import Error, connection
 from django.db.models import Value
 from django.db.models.functions import Concat
+from servicekit.runtime.outages import log_failure
 
 from board_web import own_changes
 from board_web.site import zone
@@ -65,7 +66,7 @@ class Current:
                 load()
             pause = RELOAD_SECONDS if zone.announce() else RETRY_SECONDS
         except Error as error:
-            log.warning("the board's name and rules are not known: %s", error)
+            log_failure(log, error, "the board's name and rules are not known")
             pause = RETRY_SECONDS
         finally:
             connection.close()

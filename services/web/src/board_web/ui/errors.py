@@ -15,7 +15,7 @@ from typing import Any
 from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX
 from django.conf import settings
 from django.core.exceptions import DisallowedHost, RequestDataTooBig, TooManyFieldsSent
-from django.db import OperationalError
+from django.db import Error, OperationalError
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.middleware.csrf import get_token
 from django.template.loader import render_to_string
@@ -23,6 +23,7 @@ from django.urls import is_valid_path
 from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from servicekit.rest import problems
+from servicekit.runtime.outages import is_database_outage
 
 from board_web.clients import reader
 from board_web.clients.http import Refused
@@ -131,15 +132,18 @@ def _is_disk_full(error: BaseException | None) -> bool:
     return False
 
 
-def _is_database_outage(error: BaseException | None) -> bool:
+def _database_error(error: BaseException | None) -> Error | None:
     """Look for a database error in the exception chain. Django reports a session that it cannot save as a bad request."""
-    return error is not None and (isinstance(error, OperationalError) or _is_database_outage(error.__context__))
+    return error if error is None or isinstance(error, Error) else _database_error(error.__context__)
 
 
 def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
     """Django's handler400. The request may be unreadable, so its body is not accessed again."""
-    if _is_database_outage(exception):
+    error = _database_error(exception)
+    if is_database_outage(error):
         return unavailable(request)
+    if error is not None and error.__cause__ is not None:  # Without a driver's error, the session was only deleted meanwhile.
+        return server_error(request)
     text = _("Please go back and try again.")
     if isinstance(exception, DisallowedHost):
         text = _("%(host)s is not an allowed host name. Set BOARD_PUBLIC_URL, or ALLOWED_HOSTS for a service run by hand.")
@@ -185,7 +189,7 @@ def server_error(request: HttpRequest) -> HttpResponse:
     """Django's handler500."""
     if request.path.startswith(API):
         return problems.server_error(request)
-    if _is_database_outage(sys.exception()):
+    if is_database_outage(_database_error(sys.exception())):
         return unavailable(request)
     return _page(
         request, 500, _("Something went wrong."), _("The error has been logged. Please try again in a moment."), alone=True

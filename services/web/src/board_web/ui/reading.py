@@ -11,13 +11,14 @@ from typing import Any
 from board_rules.reading.routes import Rule, View, refusal, rule_of
 from django.contrib.auth.signals import user_logged_in
 from django.core.exceptions import ImproperlyConfigured
-from django.db import InterfaceError, OperationalError
+from django.db import Error
 from django.dispatch import receiver
 from django.http import HttpRequest, HttpResponse
 from rest_framework.exceptions import AuthenticationFailed, NotAuthenticated
 from rest_framework.request import Request
 from servicekit.rest import problems
 from servicekit.rest.identity import Caller, TokenAuthentication
+from servicekit.runtime.outages import is_permanent
 
 from board_web.accounts.models import User
 from board_web.clients import reader
@@ -92,7 +93,9 @@ class ReadingMiddleware:
             # Views of the user's OWN data and for STAFF check the log-in themselves. The others require access to the site.
             if rule in (Rule.OWN, Rule.STAFF) or reader.require_scope().may_enter:
                 return None
-        except (problems.Unavailable, OperationalError, InterfaceError) as error:
+        except (problems.Unavailable, Error) as error:
+            if is_permanent(error):
+                raise
             return refusal(request, error) if is_api else errors.unavailable(request)
         if is_api:
             return refusal(request, NotAuthenticated("only members may read this site; send a member's token"))

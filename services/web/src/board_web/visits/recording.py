@@ -13,6 +13,7 @@ from django.db import Error, connection, transaction
 from django.utils import timezone
 from servicekit.db.pruning import Pruning
 from servicekit.db.sqlite_lock import write_lock
+from servicekit.runtime.outages import log_failure
 
 from board_web.accounts.models import User
 from board_web.visits.models import Visit
@@ -65,7 +66,7 @@ class Visits:
                     _write(taken)
                     self._pruning.prune_if_due()
             except Error as error:
-                log.warning("visits are not stored, will retry: %s", error)
+                log_failure(log, error, "visits are not stored, will retry")
                 connection.close()
                 return
             with self._changed:
