@@ -120,3 +120,9 @@ def test_bytes_on_the_wakeup_socket_end_serve_early() -> None:
         server.close()
         with pytest.raises(BlockingIOError):
             wakeup.recv(1, socket.MSG_DONTWAIT)
+
+
+@pytest.mark.parametrize(("path", "error"), [("broken", "KeyError"), ("no-json", "TypeError")])
+def test_a_bug_prints_its_traceback(port: int, capsys: pytest.CaptureFixture[str], path: str, error: str) -> None:
+    send(port, f"GET /{path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+    assert error in capsys.readouterr().err

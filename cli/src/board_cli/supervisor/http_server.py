@@ -9,6 +9,7 @@ import json
 import selectors
 import socket
 import time
+import traceback
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
@@ -104,7 +105,10 @@ class Server:
         """Read or write as much as the socket allows without blocking."""
         try:
             is_done = self._exchange(connection)
-        except Exception:  # noqa: BLE001 - a failure of one connection must not end the supervisor
+        except OSError:  # The client has gone.
+            is_done = True
+        except Exception:  # noqa: BLE001 - a bug in one connection must not end the supervisor
+            traceback.print_exc()
             is_done = True
         if is_done:
             self._close(connection)
@@ -132,6 +136,7 @@ class Server:
         except Malformed as error:
             return Response(error.status, {"title": str(error)})
         except Exception as error:  # noqa: BLE001 - a bug in one request must not end the supervisor
+            traceback.print_exc()
             return Response(HTTPStatus.INTERNAL_SERVER_ERROR, {"title": f"{type(error).__name__}: {error}"})
 
     def _close(self, connection: "_Connection") -> None:
