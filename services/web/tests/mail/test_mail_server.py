@@ -15,6 +15,7 @@ import email
 import email.policy
 import logging
 import socket
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -25,7 +26,7 @@ from typing import Any
 import pytest
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.mail import mailer, server_form, smtp, smtp_replies, subscriptions
+from board_web.mail import mail_status, mailer, server_form, smtp, smtp_replies, subscriptions
 from board_web.mail.mail_collector import make_mail_collector
 from board_web.personal.models import MailServer as StoredServer
 from board_web.server import startup
@@ -218,6 +219,47 @@ def test_an_untrusted_server_gets_no_password(
         # Once the server's certificate is trusted, the same settings work.
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "server.pem"))
         assert chair.save(encryption=encryption).status == 303 and chair.reset_mails() == 1
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the address 127.0.0.2")
+@pytest.mark.parametrize("encryption", [smtp.STARTTLS, smtp.TLS])
+def test_a_trusted_certificate_for_another_host_gets_no_password(
+    chair: Chair, encryption: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    chair.server = MailServer("127.0.0.2", SECRET)  # Its certificate is for 127.0.0.1.
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "server.pem"))
+    with chair.server.up(encryption, tmp_path / "server.pem"):
+        assert "is for another name" in chair.save(host="127.0.0.2", encryption=encryption).text
+    assert chair.server.passwords == chair.server.texts == []
+
+
+@pytest.mark.parametrize(
+    ("encryption", "has_certificate", "cause"),
+    [
+        (smtp.STARTTLS, False, "STARTTLS extension not supported"),
+        (smtp.STARTTLS, True, "CERTIFICATE_VERIFY_FAILED"),
+        (smtp.TLS, False, "[SSL"),
+        (smtp.TLS, True, "CERTIFICATE_VERIFY_FAILED"),
+    ],
+)
+def test_mail_waits_while_the_saved_server_lacks_encryption_or_a_trusted_certificate(
+    chair: Chair, encryption: str, has_certificate: bool, cause: str, request: pytest.FixtureRequest
+) -> None:
+    monkeypatch, tmp_path = map(request.getfixturevalue, ("monkeypatch", "tmp_path"))
+    chair.server = server = MailServer(password=SECRET)  # It would also take a password and mail without encryption.
+    trusted = tmp_path / "trusted.pem"
+    monkeypatch.setenv("SSL_CERT_FILE", str(trusted))
+    with server.up(encryption, trusted):
+        assert chair.save(encryption=encryption).status == 303
+    server.passwords.clear()
+
+    with server.up(encryption, tmp_path / "untrusted.pem") if has_certificate else server.up():
+        assert chair.reset_mails() == 0 and server.passwords == []
+    assert cause in mail_status.failure()
+
+    with server.up(encryption, trusted):
+        run_tasks(again=True)
+    assert server.passwords == [SECRET] and "/reset?key=" in server.texts[-1] and mail_status.failure() is None
 
 
 @pytest.mark.parametrize("greeting", [b"220-wait\r\n", b"SSH-2.0-internal\r\n"], ids=["endless", "another program"])
