@@ -13,7 +13,9 @@ import pytest
 from django.test import Client
 from django.utils import timezone
 from notification import badges, selectors, services
+from notification._freshness import Freshness
 from notification.badge_updater import BadgeUpdater
+from redis import ResponseError
 from service_suite import NOBODY, client_of
 from servicekit.consuming.positions import Progress
 
@@ -173,6 +175,23 @@ def test_badges_are_corrected_after_a_valkey_outage(board: Any, settings: Any) -
     settings.VALKEY_URL = url
     updater.run_once(set())
     assert (published_counts(), updater.warning()) == ({MINJI: 1}, None)
+
+
+def test_a_key_of_the_wrong_type_is_logged_as_an_error(board: Any, caplog: pytest.LogCaptureFixture) -> None:
+    board.comment(JUN, board.post(MINJI))
+    badges.valkey().set("notification:unseen", "not a hash")
+    BadgeUpdater().run_once({MINJI})
+    assert board.call_api(MINJI, "post", "notifications/seen", {})["unseen"] == 0
+    errors = [record.exc_text for record in caplog.records if record.levelname == "ERROR"]
+    assert ["WRONGTYPE" in error for error in errors] == [True, True]
+
+
+@pytest.mark.parametrize(("key", "ask"), [("alive", badges.is_delayed), ("ends", Freshness().is_behind)], ids=["alive", "ends"])
+def test_a_key_of_the_wrong_type_is_not_taken_for_lag(board: Any, key: str, ask: Any) -> None:
+    badges.valkey().delete(f"notification:{key}")
+    badges.valkey().rpush(f"notification:{key}", "")
+    with pytest.raises(ResponseError, match="WRONGTYPE"):
+        ask()
 
 
 def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,8 +7,10 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
 
 from redis import Redis, RedisError, Sentinel
+from servicekit.runtime.valkey_errors import is_outage
 
 from board_cli.deployment.layout import Layout
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 
 TIMEOUT_SECONDS = 2.0
@@ -27,12 +29,16 @@ def connect(url: str, password_file: str, timeout_seconds: float) -> Redis:
 
 
 def service_key(layout: Layout) -> str | None:
-    """Return the key with which a request reads all boards, or None if Valkey cannot be reached."""
+    """Return the key with which a request reads all boards, or None if Valkey is down. Raises CliError if it refuses."""
     env = layout.service_env(SERVICES["article"])
     try:
         with connect(server_urls(env["VALKEY_URL"])[0], env.get("VALKEY_PASSWORD_FILE", ""), TIMEOUT_SECONDS) as client:
             key: Any = client.eval(_GET_OR_CREATE, 1, SERVICE_KEY, secrets.token_urlsafe())
-    except (RedisError, OSError):
+    except RedisError as error:
+        if not is_outage(error):
+            raise CliError(f"Valkey has refused to read the service key: {error}") from error
+        return None
+    except OSError:
         return None
     return str(key, "ascii")
 

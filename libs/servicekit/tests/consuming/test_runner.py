@@ -279,6 +279,34 @@ def test_newer_data_version_stops_the_consumer_until_a_newer_release_takes_over(
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize("moment", ["assignment", "event"])
+def test_key_of_the_wrong_type_stops_the_consumer_and_loses_no_event(
+    kafka, topic, name, diary, consumer, running, valkey_server, caplog, moment: str
+) -> None:
+    event, key = History("100").create(), f"{name}:{diary.store.live_generation()}:ends"
+    kafka.send(topic, event)
+    with valkey_server.client() as client:
+
+        def read_a_list_as_a_string(_: Envelope) -> None:
+            client.rpush(f"{name}:note", "")
+            diary.store.noted("note")
+
+        if moment == "assignment":
+            client.set(key, "not a hash")
+        else:
+            diary.before = read_a_list_as_a_string
+        with running(consumer):
+            wait_until(lambda: any(record.levelname == "CRITICAL" and record.exc_info for record in caplog.records), "the error")
+            assert "WRONGTYPE" in consumer.problem()
+            wait_until(lambda: kafka.members(name) == {}, "it has left the group")
+        client.delete(key)
+    diary.before = lambda _: None
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
+        wait_until(lambda: diary.events("100") == [event.id], "the effect")
+    assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
+
+
 def _parse_as_a_newer_release(value: bytes) -> dict[str, object]:
     """Parse a record as a newer release would, which also accepts version 2."""
     return parse_object(value.replace(b'"dataversion": 2', b'"dataversion": 1'))

@@ -1,9 +1,9 @@
-"""Tests that each way in which a real Valkey refuses a write at `maxmemory` becomes StoreFull, and that no other error does."""
+"""Tests that each way in which a real Valkey refuses a write at `maxmemory` becomes StoreFull, and what other errors become."""
 
 import pytest
 from redis.connection import Connection
-from redis.exceptions import ExecAbortError
-from servicekit.consuming.positions import DependencyDown, Step, StoreFull
+from redis.exceptions import DataError, ExecAbortError
+from servicekit.consuming.positions import DependencyDown, Step, StoreBroken, StoreFull
 from servicekit.projections import Change, ProjectionStore
 from servicekit.projections.errors import guarded
 from servicekit.projections.store import connect
@@ -66,6 +66,19 @@ def test_write_to_a_full_valkey(client, write) -> None:
 
 def test_data_that_quotes_the_refusal_is_not_taken_for_it(client) -> None:
     client.set("text", 1)
-    with pytest.raises(DependencyDown, match="because of: OOM") as raised, guarded():
+    with pytest.raises(StoreBroken, match="because of: OOM"), guarded():
         client.pipeline(transaction=True).hset("text", "a", "because of: OOM command not allowed").execute()
-    assert not isinstance(raised.value, StoreFull)
+
+
+def test_value_that_cannot_be_sent_is_the_fault_of_its_event(client) -> None:
+    store = ProjectionStore(client, "shop")
+    store.begin([PARTITION])
+    with pytest.raises(DataError):
+        store.apply(Step(*PARTITION, 0, 1), "article", "7", lambda _: Change({"title": "a"}, {"newest": True}), 1)
+    assert store.positions([PARTITION]) == {PARTITION: 0}
+
+
+def test_expired_rebuild_lock_is_temporary(client) -> None:
+    with pytest.raises(DependencyDown), ProjectionStore(client, "shop").rebuild_lock(60) as lock:  # noqa: PT012
+        client.delete("shop:rebuild")
+        lock.reacquire()

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from django.http import HttpResponse
 from django.test import Client
-from redis import RedisError
+from redis import exceptions
 from rest_framework.exceptions import ValidationError
 from rest_framework.fields import CharField
 from service_suite import client_of, private_key, token
@@ -216,9 +216,9 @@ def test_a_reused_serializer_reads_each_body_as_a_new_one_does() -> None:
         assert outcome(body, reuse=True) == outcome(body, reuse=False)
 
 
-@pytest.mark.parametrize("stored", [RedisError("away"), None], ids=["Valkey is down", "Valkey has no list"])
+@pytest.mark.parametrize("stored", [exceptions.ConnectionError("away"), None], ids=["Valkey is down", "Valkey has no list"])
 def test_a_process_that_has_never_read_the_revocations_accepts_only_webs_own_tokens(
-    stored: RedisError | None, monkeypatch: pytest.MonkeyPatch
+    stored: exceptions.ConnectionError | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     valkey, now = Mock(get=Mock(side_effect=[stored, b"{}", stored])), int(time.time())
     monkeypatch.setattr(revocations, "_client", lambda url: valkey)
@@ -242,7 +242,7 @@ def test_a_process_that_has_never_read_the_revocations_accepts_only_webs_own_tok
 def test_a_service_that_runs_alone_waits_for_no_revocations(monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
     monkeypatch.delenv("VALKEY_URL", raising=False)
     settings.VALKEY_URL = revocations.DEFAULT_VALKEY_URL
-    monkeypatch.setattr(revocations, "_client", Mock(side_effect=RedisError("away")))
+    monkeypatch.setattr(revocations, "_client", Mock(side_effect=exceptions.ConnectionError("away")))
     monkeypatch.setattr(revocations, "threading", Mock())
     alone = revocations.Revocations()
     alone.follow()

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from unittest.mock import MagicMock, Mock, call
 
 import pytest
-from redis import RedisError
+from redis import exceptions
 from servicekit.rest import revocations
 from servicekit.rest.revocations import Revocations
 
@@ -48,7 +48,7 @@ def test_only_generations_below_the_listed_one_are_revoked(valkey: MagicMock) ->
     assert (known.is_revoked(8, 0), known.is_in_doubt) == (False, False)
 
 
-@pytest.mark.parametrize("value", [None, RedisError("away"), b"{", b"[]", b'{"7": null}'], ids=repr)
+@pytest.mark.parametrize("value", [None, exceptions.ConnectionError("away"), b"{", b"[]", b'{"7": null}'], ids=repr)
 def test_last_list_stays_in_force_while_valkey_has_no_usable_one(valkey: MagicMock, value: object) -> None:
     known = read(Revocations(), valkey, b'{"7": 2}', value)
     assert (known.is_revoked(7, 1, 5000), known.is_in_doubt) == (True, True)
@@ -56,7 +56,14 @@ def test_last_list_stays_in_force_while_valkey_has_no_usable_one(valkey: MagicMo
 
 
 def test_each_outage_is_logged_once(valkey: MagicMock, caplog: pytest.LogCaptureFixture) -> None:
-    read(Revocations(), valkey, RedisError("first"), RedisError("still"), b"{}", RedisError("second"))
+    read(
+        Revocations(),
+        valkey,
+        exceptions.ConnectionError("first"),
+        exceptions.ConnectionError("still"),
+        b"{}",
+        exceptions.ConnectionError("second"),
+    )
     line = "failed to read the revoked tokens, the last list stays in force: "
     assert caplog.messages == [f"{line}first", f"{line}second"]
 
@@ -90,8 +97,8 @@ def test_list_is_read_after_each_message_timeout_and_lost_subscription(
     changes = valkey.pubsub().__enter__()
     valkey.pubsub().__exit__.return_value = False
     # A message, a timeout, a lost subscription, and then an exception that ends the thread's endless loop.
-    changes.get_message.side_effect = ["subscribed", None, RedisError(), SystemExit()]
-    valkey.get.side_effect = [b'{"7": 1}', b"{}", RedisError(), b'{"7": 5}']
+    changes.get_message.side_effect = ["subscribed", None, exceptions.ConnectionError(), SystemExit()]
+    valkey.get.side_effect = [b'{"7": 1}', b"{}", exceptions.ConnectionError(), b'{"7": 5}']
     known = Revocations()
     known.follow()
     assert (known.is_revoked(7, 0), thread.call_args.kwargs["daemon"], thread.return_value.start.call_count) == (True, True, 1)

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
-from redis import RedisError
+from redis import exceptions
 from servicekit.rest import service_key
 from servicekit.runtime import circuit_breaker
 
@@ -25,7 +25,7 @@ class Valkey:
         assert (script, count, name) == (service_key.GET_OR_CREATE, 1, "servicekit:service-key")
         self.calls += 1
         if self.is_down:
-            raise RedisError
+            raise exceptions.ConnectionError
         self.key = self.key or proposed
         return self.key
 

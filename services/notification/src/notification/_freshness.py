@@ -10,6 +10,7 @@ from board_rules.reading import lag
 from redis import RedisError
 from servicekit.consuming.positions import Partition
 from servicekit.projections.reads import now_ms
+from servicekit.runtime.valkey_errors import raise_unless_outage
 
 from notification import badges
 
@@ -48,7 +49,8 @@ def _oldest_end_ms() -> int:
     """Return 0 unless the time of every partition is known."""
     try:
         ends_ms = badges.valkey().hgetall(ENDS)
-    except RedisError:
+    except RedisError as error:
+        raise_unless_outage(error)
         return 0
     return min(map(int, ends_ms.values())) if ends_ms.keys() >= _REQUIRED_FIELDS else 0
 

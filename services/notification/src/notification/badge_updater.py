@@ -11,17 +11,17 @@ import threading
 import time
 import uuid
 from collections.abc import Mapping
-from contextlib import suppress
 
 from board_rules.reading.lease import lease
 from board_rules.reading.policy import MEMBERS
-from django.db import Error, connection
+from django.db import Error, InterfaceError, OperationalError, connection
 from redis import RedisError
 from servicekit.consuming.positions import Partition, Progress
 from servicekit.db.pruning import Pruning
 from servicekit.inbox.positions import progressed
 from servicekit.projections.reads import now_ms
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.valkey_errors import is_outage, raise_unless_outage
 
 from notification import badges
 from notification._freshness import store_ends
@@ -96,10 +96,12 @@ class BadgeUpdater:
                 stop.wait(RETRY_SECONDS if self._last_error else PAUSE_SECONDS)
             until_heartbeat = max(0.0, self._heartbeat_at + HEARTBEAT_SECONDS - time.monotonic())
             member_ids = badges.changed_members.take(0.0 if self._ids_to_compare else until_heartbeat)
-        with suppress(RedisError):  # Withdraw the heartbeat. The last worker also deletes ALIVE, which says that a worker runs.
+        try:  # Withdraw the heartbeat. The last worker also deletes ALIVE, which says that a worker runs.
             badges.report_state(self._worker_id, b"", ALIVE_SECONDS)
             if not badges.valkey().exists(badges.WORKERS):
                 badges.valkey().delete(badges.ALIVE)
+        except RedisError as error:
+            raise_unless_outage(error)
 
     def run_once(self, member_ids: set[int]) -> None:
         try:
@@ -111,8 +113,10 @@ class BadgeUpdater:
                 self._send_heartbeat()
             badges.publish_counts(self._ids_to_compare[: badges.BATCH])
             del self._ids_to_compare[: badges.BATCH]
-        except (RedisError, Error, Unavailable) as error:  # Valkey, the database or the source of the reading policy is down.
-            if self._last_error is None:
+        except (RedisError, Error, Unavailable) as error:  # Unavailable comes from the source of the reading policy.
+            if not (is_outage(error) or isinstance(error, OperationalError | InterfaceError | Unavailable)):
+                log.exception("the update of the badges has failed")
+            elif self._last_error is None:
                 log.warning("badges are not updated: %s", error)
             self._last_error = str(error)
             self._heartbeat_at = self._compared_at = -math.inf  # Updates may be lost, so the next round compares all badges.

@@ -15,6 +15,7 @@ from django.db.models import QuerySet
 from redis import Redis, RedisError
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.valkey import client_for
+from servicekit.runtime.valkey_errors import is_outage, raise_unless_outage
 
 from notification import selectors
 from notification.models import Notification
@@ -145,7 +146,10 @@ def try_to_publish_count(member_id: int) -> None:
     try:
         publish_counts([member_id])
     except (RedisError, Unavailable) as error:
-        log.warning("a badge is not updated: %s", error)
+        if is_outage(error) or isinstance(error, Unavailable):
+            log.warning("a badge is not updated: %s", error)
+        else:
+            log.exception("Valkey has refused the update of a badge")
 
 
 def report_state(worker: str, state: bytes, seconds: int) -> bool:
@@ -160,5 +164,6 @@ def is_delayed() -> bool:
     """Whether notifications may be out of date: no worker runs, a worker lags, or Valkey is down."""
     try:
         return valkey().get(ALIVE) != CURRENT
-    except RedisError:
+    except RedisError as error:
+        raise_unless_outage(error)
         return True

@@ -191,7 +191,7 @@ def _update_badges(member_ids: set[int]) -> None:
         badges.publish_counts(member_ids)
     except (RedisError, Unavailable):
         for member_id in member_ids:
-            badges.changed_members.add(member_id)  # The thread that updates badges tries again.
+            badges.changed_members.add(member_id)  # The thread that updates badges tries again, and logs what fails.
 
 
 def make_fan_out() -> FanOut:

@@ -25,6 +25,7 @@ from servicekit.inbox.outages import guarded
 from servicekit.inbox.positions import TablePositions
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.project import bootstrap_servers
+from servicekit.runtime.valkey_errors import raise_unless_outage
 
 from notification import badges, consumers, locking, notifying
 from notification.members import erase_member
@@ -101,6 +102,7 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
     except Unavailable as error:
         log.warning("the worker updates the badges when the article service is back: %s", error)
     except RedisError as error:
+        raise_unless_outage(error)
         raise DependencyDown(f"the rows are rebuilt, and the badges follow when Valkey is back: {error}") from error
     return result
 

@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from redis import Redis, RedisError, ResponseError
+from servicekit.runtime.valkey_errors import is_outage
 
 from board_cli.clients.valkey import connect, server_urls, with_address
 from board_cli.errors import CliError
@@ -56,7 +57,7 @@ def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = 
 
 
 def _explain(error: Exception, *, is_replica: bool) -> str:
-    if is_replica and isinstance(error, RedisError):
+    if is_replica and is_outage(error):
         return f"this replica does not answer ({error}); start it, or delete its files and remove it (SENTINEL RESET)"
     return str(error)
 

@@ -10,13 +10,13 @@ import logging
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from functools import cache
 from typing import Any
 
 from redis import Redis, RedisError
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import SENTINEL_SCHEMES, check_subscription, client_for
+from servicekit.runtime.valkey_errors import log_unless_outage, raise_unless_outage
 
 from board_rules.reading.policy import Policy
 
@@ -67,7 +67,7 @@ def _client(url: str | None, timeout_seconds: float = TIMEOUT_SECONDS) -> Redis:
 
 
 def announce_closing() -> bool:
-    """Announce, before the commit, that something becomes private. Return whether Valkey has stored that."""
+    """Announce, before the commit, that something becomes private. Return False if Valkey is down."""
     return _send(_client(valkey_url(), CLOSING_TIMEOUT_SECONDS), "private", "closing")
 
 
@@ -82,6 +82,9 @@ def _send(client: Redis, value: str, condition: str) -> bool:
     try:
         client.eval(_ANNOUNCE, 3, KEY, CLOSING_KEY, SERVER_KEY, value, condition, str(CLOSING_SECONDS))
     except RedisError as error:
+        if condition == "closing":  # Nothing is committed yet, so the request may fail.
+            raise_unless_outage(error)
+        log_unless_outage(log, "Valkey has refused the announcement of the reading policy", error)
         log.debug("the reading policy was not announced: %s", error)
         return False
     return True
@@ -108,7 +111,8 @@ def says_public() -> bool | None:
         return None
     try:
         reply: Any = _client(url).eval(_READ, 2, KEY, SERVER_KEY)
-    except RedisError:
+    except RedisError as error:
+        log_unless_outage(log, "the announcement of the reading policy cannot be read", error)
         return None
     value, is_current = reply
     if value and not value.startswith(b"public"):
@@ -119,13 +123,20 @@ def says_public() -> bool | None:
 def listen(renew: Callable[[], bool]) -> None:
     """Call `renew` after each announcement, for ever. While it returns False or Valkey is down, call it every few seconds."""
     while True:
-        with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
-            changes.subscribe(KEY)
-            # The confirmation of the subscription also triggers `renew`, so a change before it is not missed.
-            is_renewed = False
-            while True:
-                if changes.get_message(timeout=SILENCE_SECONDS if is_renewed else RETRY_SECONDS) is None:
-                    check_subscription(changes)  # raises RedisError if the Sentinels have replaced this server
-                is_renewed = renew()
+        try:
+            _renew_after_each_announcement(renew)
+        except RedisError as error:
+            log_unless_outage(log, "Valkey has refused the subscription to the reading policy", error)
         renew()
         time.sleep(RETRY_SECONDS)
+
+
+def _renew_after_each_announcement(renew: Callable[[], bool]) -> None:
+    with _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
+        changes.subscribe(KEY)
+        # The confirmation of the subscription also triggers `renew`, so a change before it is not missed.
+        is_renewed = False
+        while True:
+            if changes.get_message(timeout=SILENCE_SECONDS if is_renewed else RETRY_SECONDS) is None:
+                check_subscription(changes)  # raises RedisError if the Sentinels have replaced this server
+            is_renewed = renew()

@@ -27,6 +27,7 @@ from servicekit.consuming.positions import (
     PositionMoved,
     Projection,
     Step,
+    StoreBroken,
 )
 from servicekit.consuming.progress import ReadingProgress
 from servicekit.consuming.records import decoder_of, partition_of
@@ -41,7 +42,7 @@ from servicekit.telemetry.events import processed_batch, processing
 log = logging.getLogger("servicekit.consuming.runner")
 _batch_log = logging.getLogger("servicekit.consuming.batches")
 # No record is at fault for these errors, so they count against no retries, and the consumer's loop deals with them.
-STORE_ERRORS = (PositionMoved, DependencyDown, NewerShape)
+STORE_ERRORS = (PositionMoved, DependencyDown, NewerShape, StoreBroken)
 
 
 def write_batch(projection: Projection, batch: Batch, positions: Mapping[Partition, int]) -> None:

@@ -108,6 +108,13 @@ class NewerShape(Exception):
         )
 
 
+class StoreBroken(Exception):
+    """The store has refused a command for a reason that waiting does not mend, such as a key of the wrong type.
+
+    No event is at fault, so none becomes a dead letter. The consumer stops, because a write may have happened in part.
+    """
+
+
 class DependencyDown(Exception):
     """The projection's store, or another dependency, is not available. The failed write may or may not have happened.
 

@@ -26,7 +26,7 @@ from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
 from servicekit.consuming.failures import FailedRecords, TooManyDeadLetters
 from servicekit.consuming.group_protocol import JoinRefused
 from servicekit.consuming.membership import Membership
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Projection
+from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Projection, StoreBroken
 from servicekit.consuming.progress import ReadingProgress, known_ends
 from servicekit.consuming.redundant import RedundantRecords
 from servicekit.consuming.retries import Retries, RetryPolicy
@@ -99,9 +99,9 @@ class GroupConsumer:
         while not stop.is_set():
             try:
                 self._consume(stop)
-            except (TooManyDeadLetters, NewerVersion, NewerShape) as error:
+            except (TooManyDeadLetters, NewerVersion, NewerShape, StoreBroken) as error:
                 self._problem = str(error)
-                log.critical("%s", error)
+                log.critical("%s", error, exc_info=isinstance(error, StoreBroken))
                 stop.wait()
             except (DependencyDown, DeadLetterFailed, TopicChanged, JoinRefused, KafkaException) as error:
                 self._problem = str(error)

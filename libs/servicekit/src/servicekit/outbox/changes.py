@@ -16,6 +16,7 @@ from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_clie
 from servicekit.runtime import change_feed
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import service_name, valkey_url
+from servicekit.runtime.valkey_errors import is_outage
 
 log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
@@ -30,7 +31,7 @@ _client = cache(valkey_client)
 
 
 class Changes:
-    """Sends the notes. After an error, a circuit breaker stops calls to Valkey for QUIET_SECONDS.
+    """Sends the notes. In an outage, a circuit breaker stops calls to Valkey for QUIET_SECONDS.
 
     A refused connection delays nobody, and leaves it closed. So no note is left out once a restarted Valkey is back.
     """
@@ -53,7 +54,7 @@ class Changes:
         return self.send("EXISTS", f"{KEY_PREFIX}:{subject}") == 0
 
     def send(self, *command: str | int) -> object:
-        """Run a command and return its result, or None if Valkey is not available."""
+        """Run a command and return its result, or None if it fails."""
         url = valkey_url()
         if url is None or self._breaker.is_open():
             return None
@@ -61,6 +62,9 @@ class Changes:
         try:
             result = _client(url, TIMEOUT_SECONDS).execute_command(*command)  # type: ignore[no-untyped-call]
         except RedisError as error:
+            if not is_outage(error):
+                log.exception("Valkey has refused a note about changes")  # The caller's write is already committed.
+                return None
             is_restarting = isinstance(error, exceptions.ConnectionError) and time.monotonic() - began < TIMEOUT_SECONDS
             if not is_restarting:
                 self._breaker.record_failure()

@@ -20,9 +20,9 @@ from django.core.exceptions import ImproperlyConfigured
 from kombu import serialization
 from kombu.exceptions import KombuError, OperationalError
 from kombu.utils import json
-from redis import RedisError
 
 from servicekit.outbox.refusals import BrokerFailed
+from servicekit.runtime.valkey_errors import is_outage as is_valkey_outage
 from servicekit.telemetry import tracing
 
 # These options of `apply_async` are rejected, because the relay connects and retries by itself.
@@ -195,5 +195,5 @@ def _is_outage(error: Exception) -> bool:
     """Return whether the broker or the result backend is the cause, so that other tasks are likely to fail too."""
     from tinykraft_celery.errors import TaskTooLarge, TransportError  # noqa: PLC0415 - it imports Celery
 
-    is_of_broker = isinstance(error, OperationalError | OSError | RedisError | KafkaException | TransportError)
+    is_of_broker = isinstance(error, OperationalError | OSError | KafkaException | TransportError) or is_valkey_outage(error)
     return is_of_broker and not isinstance(error, TaskTooLarge)

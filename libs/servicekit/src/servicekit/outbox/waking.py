@@ -12,6 +12,7 @@ from redis.client import PubSub
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import service_name, valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
+from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.2
@@ -45,8 +46,11 @@ class _Waker:
                 self._client = self._client or valkey_client(url, TIMEOUT_SECONDS)
             self._client.publish(channel or _channel(), b"")
         except RedisError as error:
-            self._breaker.record_failure()
-            log.warning("failed to wake the relay, it polls instead: %s", error)
+            if is_outage(error):
+                self._breaker.record_failure()
+                log.warning("failed to wake the relay, it polls instead: %s", error)
+            else:
+                log.exception("Valkey has refused a wake-up")
             return False
         return True
 
@@ -94,7 +98,8 @@ class WakeupListener:
                     self._drain()
                     return True
             check_subscription(self._subscription)
-        except RedisError:
+        except RedisError as error:
+            log_unless_outage(log, "Valkey has refused the subscription to wake-ups", error)
             was_reliable = self.is_reliable
             self.close()
             # The caller chose a long wait if the subscription was reliable. Then return at once, so that it polls more often.

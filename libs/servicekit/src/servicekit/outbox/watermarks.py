@@ -14,6 +14,7 @@ from redis import RedisError
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import valkey_url
+from servicekit.runtime.valkey_errors import is_outage
 
 log = logging.getLogger("servicekit.outbox._watermarks")
 # With the flag allow-oom the script may write while Valkey is full.
@@ -57,6 +58,9 @@ class Watermarks:
         try:
             return _client(url, TIMEOUT_SECONDS).execute_command(*command)  # type: ignore[no-untyped-call]
         except RedisError as error:
-            self._breaker.record_failure()
-            log.debug("the outbox's watermark is not available: %s", error)
+            if is_outage(error):
+                self._breaker.record_failure()
+                log.debug("the outbox's watermark is not available: %s", error)
+            else:
+                log.exception("Valkey has refused a command for the outbox's watermark")
             return None

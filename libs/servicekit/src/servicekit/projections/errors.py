@@ -1,28 +1,24 @@
-"""Translates the errors of redis-py into those that a consumer understands: StoreFull and DependencyDown."""
+"""Translates the errors of redis-py into those that a consumer understands: StoreFull, DependencyDown and StoreBroken."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from redis import RedisError
-from redis.exceptions import ExecAbortError, OutOfMemoryError
+from redis.exceptions import DataError, LockError, RedisError
 
-from servicekit.consuming.positions import DependencyDown, StoreFull
+from servicekit.consuming.positions import DependencyDown, StoreBroken, StoreFull
+from servicekit.runtime.valkey_errors import is_out_of_memory, is_outage
 
 
 @contextmanager
 def guarded() -> Iterator[None]:
-    """Raise StoreFull if Valkey refuses a write because it has reached `maxmemory`, and DependencyDown for its other errors."""
+    """Raise StoreFull if Valkey has reached `maxmemory`, DependencyDown in another outage, and otherwise StoreBroken."""
     try:
         yield
+    except DataError:
+        raise  # redis-py cannot encode a value, and has sent nothing. That is a failure of the event's handler.
     except RedisError as error:
-        if _is_out_of_memory(error):
+        if is_out_of_memory(error):
             raise StoreFull from error
-        raise DependencyDown(f"valkey: {error}") from error
-
-
-def _is_out_of_memory(error: RedisError) -> bool:
-    # Valkey checks its memory when it queues a transaction's commands, and again at EXEC. A refusal at EXEC has the error code
-    # EXECABORT, and only its text has the cause. A refused command or script has the code OOM.
-    if isinstance(error, ExecAbortError):
-        return "because of: OOM " in str(error)
-    return isinstance(error, OutOfMemoryError)
+        if is_outage(error) or isinstance(error, LockError):  # A rebuild's lock expires if Valkey or Kafka stalls.
+            raise DependencyDown(f"valkey: {error}") from error
+        raise StoreBroken(f"valkey: {error}; remove the cause, rebuild the projection and restart the worker") from error

@@ -15,7 +15,7 @@ from django.conf import settings
 from redis.exceptions import LockError
 
 from servicekit.consuming.log_ends import TopicMissing
-from servicekit.consuming.positions import DependencyDown, NewerShape, PositionMoved, Projection
+from servicekit.consuming.positions import DependencyDown, NewerShape, PositionMoved, Projection, StoreBroken
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
 from servicekit.consuming.topics import Topics
 from servicekit.envelope import NewerVersion
@@ -99,9 +99,9 @@ class Renewal:
                 log.info("rebuilt the projection from %d records", result.records)
             except NewerShape:
                 break
-            except (RebuildFailed, DependencyDown, KafkaException) as error:
+            except (RebuildFailed, DependencyDown, KafkaException, StoreBroken) as error:
                 if not stop.is_set():
-                    log.error("the projection still has an older shape: %s", error)
+                    log.error("the projection still has an older shape: %s", error, exc_info=isinstance(error, StoreBroken))
                 stop.wait(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
                 failures += 1
         stop.wait()  # A worker's component must not return before the worker stops.

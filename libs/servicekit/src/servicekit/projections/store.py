@@ -50,7 +50,7 @@ class ProjectionStore:
     - `lazy_entries` makes `documents` and `merge` load no entries unless they are named. Otherwise they load all.
     - `generation` pins the store to one generation, for a rebuild. Without it, and always in `read`, the live one is used.
 
-    The methods raise DependencyDown if Valkey is not available.
+    The methods raise DependencyDown if Valkey is not available, and StoreBroken if it refuses a command for another reason.
     """
 
     def __init__(

@@ -12,7 +12,6 @@ import os
 import threading
 import time
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from functools import cache
 
 from redis import Redis, RedisError
@@ -20,6 +19,7 @@ from redis import Redis, RedisError
 from servicekit.runtime.environment import DEFAULT_VALKEY_URL
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
+from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
 
 log = logging.getLogger("servicekit.revocations")
 KEY = "board_web:revoked-tokens"
@@ -49,7 +49,7 @@ def _runs_alone() -> bool:
 
 
 def announce(generations: Mapping[int, int]) -> None:
-    """Store and publish the lowest valid generation of each user id, even if Valkey is full. Raises RedisError in an outage."""
+    """Store and publish the lowest valid generation of each user id, even if Valkey is full. Raises RedisError if that fails."""
     value = json.dumps(generations, sort_keys=True).encode()
     valkey = _client(valkey_url())
     # Skip an unchanged list, because Valkey would append even that write to its append-only file.
@@ -91,13 +91,15 @@ class Revocations:
         return generation < lowest and issued_at <= dropped_at
 
     def refresh(self) -> None:
-        """Read the list. A failure is logged once."""
+        """Read the list. An outage is logged once, and any other failure each time."""
         try:
             value = _client(valkey_url()).get(KEY)
             if isinstance(value, bytes):
                 self._replace({int(user_id): int(lowest) for user_id, lowest in json.loads(value).items()})
         except (RedisError, ValueError, TypeError, AttributeError) as error:
-            if not self._is_failing:
+            if not is_outage(error):
+                log.exception("the list of revoked tokens in Valkey is unusable, so the last one stays in force")
+            elif not self._is_failing:
                 log.warning("failed to read the revoked tokens, the last list stays in force: %s", error)
             self._is_failing = self.is_in_doubt = True
         else:
@@ -121,16 +123,22 @@ class Revocations:
         threading.Thread(target=self._keep_reading, name="revocations", daemon=True).start()
 
     def _keep_reading(self) -> None:
-        while True:  # After an error, subscribe again. The error is not logged here, because `refresh` logs the outage.
-            with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
-                changes.subscribe(KEY)
-                while True:
-                    # The subscription's confirmation also counts as a message, so changes from before it are read too.
-                    if changes.get_message(timeout=INTERVAL_SECONDS if self._is_failing else REFRESH_SECONDS) is None:
-                        check_subscription(changes)
-                    self.refresh()
+        while True:
+            try:
+                self._read_after_each_change()
+            except RedisError as error:  # `refresh` logs an outage.
+                log_unless_outage(log, "Valkey has refused the subscription to revoked tokens", error)
             time.sleep(INTERVAL_SECONDS)
             self.refresh()
+
+    def _read_after_each_change(self) -> None:
+        with _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
+            changes.subscribe(KEY)
+            while True:
+                # The subscription's confirmation also counts as a message, so changes from before it are read too.
+                if changes.get_message(timeout=INTERVAL_SECONDS if self._is_failing else REFRESH_SECONDS) is None:
+                    check_subscription(changes)
+                self.refresh()
 
 
 known = Revocations()  # the one instance that the whole process shares

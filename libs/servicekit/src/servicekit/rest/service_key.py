@@ -4,6 +4,7 @@ The first process that needs the key creates it in Valkey. That is safe, because
 services' read models there. Deleting the key rotates it. What the key allows is up to the service that receives it.
 """
 
+import logging
 import secrets
 import time
 from functools import cache
@@ -13,13 +14,15 @@ from redis import RedisError
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import client_for
+from servicekit.runtime.valkey_errors import is_outage
 
+log = logging.getLogger(__name__)
 HEADER, META_NAME = "X-Service-Key", "HTTP_X_SERVICE_KEY"
 KEY = "servicekit:service-key"
 # Passed as `authorization` to the HTTP client for other services (`Neighbours`), this word stands for the key.
 AS_SERVICE = "service"
 TIMEOUT_SECONDS = 0.5
-# How long the key is cached, and how long the circuit breaker stays open after an error of Valkey.
+# How long the key is cached, and how long the circuit breaker stays open in an outage of Valkey.
 CACHED_SECONDS = 2.0
 # With the flag allow-oom the script may write while Valkey is full.
 GET_OR_CREATE = """#!lua flags=allow-oom
@@ -41,8 +44,11 @@ class _Stored:
             try:
                 self._key = str(self._client.eval(GET_OR_CREATE, 1, KEY, secrets.token_urlsafe()))
                 self._cached_until = time.monotonic() + CACHED_SECONDS
-            except RedisError:
-                self._breaker.record_failure()
+            except RedisError as error:
+                if is_outage(error):
+                    self._breaker.record_failure()
+                else:
+                    log.exception("Valkey has refused to read the service key")  # Background threads read it too.
         return self._key
 
     def matches(self, sent: bytes) -> bool:

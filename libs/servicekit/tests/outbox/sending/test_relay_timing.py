@@ -18,7 +18,7 @@ from confluent_kafka import KafkaError
 from django.db import OperationalError
 from django.utils import timezone
 from fake_broker import FakeBroker
-from redis import RedisError
+from redis import exceptions
 from servicekit.outbox import changes, lease, metrics, refusals, tasks, waking
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.sending import failing_topics, relay_database, relay_pacing, relay_tasks, task_sender
@@ -230,7 +230,10 @@ def test_circuit_breakers_skip_valkey_for_two_seconds_after_an_error(clock: Cloc
     """
     waker, notes = waking._Waker(), changes.Changes()
     # The commands of `notes` get an error, then "no such key", then "the key exists", and then a successful note.
-    valkey.publish.side_effect, valkey.execute_command.side_effect = [RedisError, 1], [RedisError, 0, 1, True]
+    valkey.publish.side_effect, valkey.execute_command.side_effect = (
+        [exceptions.ConnectionError, 1],
+        [exceptions.ConnectionError, 0, 1, True],
+    )
     for seconds, is_quiet, calls in ((0, False, 1), (1.5, False, 1), (0.5, True, 2)):
         clock.now += seconds
         waker.wake()
@@ -253,10 +256,10 @@ def test_a_subscription_is_reliable_after_four_seconds_and_its_loss_then_ends_th
 
     listener = waking.WakeupListener()
     valkey.pubsub.return_value = SimpleNamespace(subscribe=Mock(), close=(close := Mock()), get_message=get_message)
-    monkeypatch.setattr(waking, "check_subscription", Mock(side_effect=[None, RedisError]))
+    monkeypatch.setattr(waking, "check_subscription", Mock(side_effect=[None, exceptions.ConnectionError]))
     listener.wait(seconds)
     assert (listener.is_reliable, clock.now) == (is_reliable, 100 + seconds)
-    valkey.pubsub().get_message = Mock(side_effect=RedisError)
+    valkey.pubsub().get_message = Mock(side_effect=exceptions.ConnectionError)
     listener.wait(3)
     assert (clock.waits, listener.is_reliable, close.call_count) == ([] if is_reliable else [3], False, 1)
 

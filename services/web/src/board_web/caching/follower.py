@@ -25,8 +25,7 @@ MARKER_KEY = "board_web:cache-marker"
 # The marker is a random value that stays until Valkey is emptied. Trying to set it also shows whether Valkey refuses writes, as
 # a full one does. ARGV[1] is new for each probe. The reply has the shape of PING's, so that redis-py passes it on as a message.
 _PROBE = """
-local former = redis.pcall('SET', KEYS[1], ARGV[1], 'NX', 'GET')
-if type(former) == 'table' then return {'pong', ARGV[1] .. ':'} end
+local former = redis.call('SET', KEYS[1], ARGV[1], 'NX', 'GET')
 return {'pong', ARGV[1] .. ':' .. (former or ARGV[1])}
 """
 _REFUSED = ""  # The marker of a Valkey that has refused the probe.

@@ -3,7 +3,6 @@
 import logging
 from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import suppress
 from functools import cache, cached_property
 from typing import Any, TypeVar
 
@@ -13,6 +12,7 @@ from django.http import HttpRequest
 from django.utils.translation import gettext as _
 from redis import Redis, RedisError
 from servicekit.envelope import KINDS, Kind
+from servicekit.runtime.valkey_errors import raise_unless_outage
 from tinykraft_cluster.conversation import NoResponse
 from tinykraft_cluster.values import Cluster, Partition
 from tinykraft_wire.record.records import Record
@@ -39,8 +39,10 @@ class BoardBackend(Backend):
         return _valkey(settings.VALKEY_URL)
 
     def keep_recording(self) -> None:
-        with suppress(RedisError):  # Without Valkey there is no history either way.
+        try:
             snapshot_store.mark_monitored(self.history_client())
+        except RedisError as error:
+            raise_unless_outage(error)  # Without Valkey there is no history either way.
 
     def is_public(self, request: HttpRequest) -> bool:
         # No public console if any board is private: even without texts, the records reveal what happens to private posts.

@@ -19,6 +19,7 @@ from django.db import Error
 from prometheus_client import Metric
 from redis import Redis, RedisError
 from servicekit.outbox import idling, lease
+from servicekit.runtime.valkey_errors import log_unless_outage
 from tinykraft_cluster.monitor.metrics import group_metrics
 from tinykraft_cluster.snapshots import NoResponse, Watch
 from tinykraft_cluster.values import Cluster
@@ -86,6 +87,7 @@ class Sampler:
                 try:
                     is_wanted = await (self._sample(watch) if is_wanted else self._idle(watch))
                 except RedisError as error:
+                    log_unless_outage(log, "Valkey has refused a command of the sampler", error)
                     log.debug("snapshots cannot be stored: %s", error)
                     await asyncio.sleep(IDLE_SECONDS)
 
@@ -135,11 +137,13 @@ class Sampler:
         if self._last is None:
             self._last = self._last_stored()
         now_ms = int(time.time() * 1000)
-        with suppress(RedisError):  # A full Valkey leaves a gap in the history, but must not stop the status line.
+        try:
             if cluster is None:
                 self._recorder.record_outage(now_ms)
             else:
                 self._recorder.record(now_ms, cluster)
+        except RedisError as error:  # A full Valkey leaves a gap in the history, but must not stop the status line.
+            log_unless_outage(log, "Valkey has refused a sample of the offsets", error)
         return next_snapshot(self._last, now_ms, cluster, hangs=hangs, reason=reason)
 
     async def _sample(self, watch: Watch) -> bool:

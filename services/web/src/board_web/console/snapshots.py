@@ -15,6 +15,7 @@ from django.core.exceptions import BadRequest
 from django.http import HttpRequest
 from redis import Redis, RedisError
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.valkey_errors import raise_unless_outage
 from tinykraft_cluster.changes import Change
 from tinykraft_cluster.encoding import change_of, cluster_of, plain
 from tinykraft_cluster.values import Cluster, Group, Quorum
@@ -103,7 +104,10 @@ def shown(request: HttpRequest) -> Snapshot:
         if found is None:
             raise Unavailable("there is no snapshot of the cluster; does the worker of this service run?")
         snapshot = decode(found.data)
-    except (RedisError, ValueError) as error:
+    except RedisError as error:
+        raise_unless_outage(error)
+        raise Unavailable(str(error)) from error
+    except ValueError as error:
         raise Unavailable(str(error)) from error
     # Clamp the time to the range between the snapshot and now.
     at_ms = max(now_ms if at_ms is None else min(at_ms, now_ms), found.at_ms)
@@ -121,7 +125,10 @@ def past(at_ms: int) -> Snapshot | None:
     try:
         found = backend().stored_snapshot(at_ms)
         return None if found is None else decode(found.data)
-    except (RedisError, ValueError):
+    except RedisError as error:
+        raise_unless_outage(error)
+        return None
+    except ValueError:
         return None
 
 

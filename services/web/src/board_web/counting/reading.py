@@ -9,14 +9,15 @@ from typing import NamedTuple
 
 from django.http import HttpRequest
 from django.utils.crypto import salted_hmac
-from redis import Redis, RedisError
+from redis import Redis
+from servicekit.runtime.valkey_errors import is_outage
 
 from board_web.counting import valkey
 from board_web.networks import network_of
 
 log = logging.getLogger(__name__)
 QUEUE_MAX = 1000
-BACKOFF_SECONDS = 2.0  # How long counting pauses after a failure.
+BACKOFF_SECONDS = 2.0  # How long counting pauses in an outage of Valkey.
 WARNING_SECONDS = 60.0  # A full queue is logged at most this often.
 BOT = re.compile(r"bot\b|crawl|spider|slurp", re.IGNORECASE)  # Matches the User-Agent of crawlers.
 # A phone's model may match too, as CUBOT X30, M bot 60 and Spider 8 do. It follows the Android version and perhaps a locale.
@@ -76,9 +77,12 @@ class Readers:
             view = self._queue.get()
             try:
                 _send(client, view)
-            except RedisError as error:
-                log.warning("views are not counted: %s", error)
-                time.sleep(BACKOFF_SECONDS)
+            except Exception as error:  # Nothing would start this thread again.
+                if is_outage(error):
+                    log.warning("views are not counted: %s", error)
+                    time.sleep(BACKOFF_SECONDS)
+                else:
+                    log.exception("counting a view of post %s has failed", view.article_id)
 
 
 def _send(client: Redis, view: _View) -> None:

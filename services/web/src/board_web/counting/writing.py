@@ -9,10 +9,11 @@ import threading
 import time
 from datetime import timedelta
 
-from django.db import DatabaseError, IntegrityError, close_old_connections, connection
+from django.db import DatabaseError, IntegrityError, InterfaceError, OperationalError, close_old_connections, connection
 from redis import RedisError
 from servicekit.outbox import idling
 from servicekit.outbox.publishing import now, publish, unit_of_work
+from servicekit.runtime.valkey_errors import is_outage
 
 from board_web.counting import events, valkey, viewers
 from board_web.counting.models import CountedBatch, Views
@@ -40,8 +41,10 @@ class ViewCounter:
                 while not stop.is_set() and self.write_batch():
                     pass
                 self._problem = None
-            except (RedisError, DatabaseError) as error:
-                if self._problem is None:
+            except (RedisError, DatabaseError, InterfaceError) as error:
+                if not (is_outage(error) or isinstance(error, OperationalError | InterfaceError)):
+                    log.exception("storing a batch of views has failed")
+                elif self._problem is None:
                     log.warning("views wait: %s", error)
                 self._problem = str(error)
             close_old_connections()

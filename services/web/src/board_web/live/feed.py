@@ -23,6 +23,7 @@ from redis.exceptions import RedisError, ResponseError
 from servicekit.runtime import change_feed
 from servicekit.runtime.valkey import SENTINEL_SCHEMES
 from servicekit.runtime.valkey_async import check_subscription, client_for, raise_if_cancelled
+from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
 
 from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
 from board_web.live.badges import CHANNEL as BADGE_CHANNEL
@@ -112,6 +113,7 @@ class Feed:
     def __init__(self, viewers_max: int, on_snapshot: Callable[[], None] = lambda: None, cache: Cache | None = None) -> None:
         self._cache = cache
         self._probing: asyncio.Task[None] | None = None  # Runs the cache's side of the subscription.
+        self._last_refusal = ""  # Why Valkey has last refused a probe of the cache.
         self._viewers_max = viewers_max
         self._on_snapshot = on_snapshot
         self._viewers: set[Viewer] = set()
@@ -140,8 +142,10 @@ class Feed:
                         tasks.create_task(_watch_primary(subscription))
                     await self._follow(subscription, tasks)
             except* (RedisError, OSError, ValueError, LookupError, TypeError) as errors:
-                # Valkey is down, or another release has published an update in a different format.
-                log.warning("open pages are not updated, and requests bypass the cache: %r", errors.exceptions[0])
+                if all(is_outage(error) or isinstance(error, OSError) for error in errors.exceptions):
+                    log.warning("open pages are not updated, and requests bypass the cache: %r", errors.exceptions[0])
+                else:  # For example, another release has published an update in a different format.
+                    log.exception("the feed of updates has failed, and starts again")
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _follow(self, subscription: PubSub, tasks: asyncio.TaskGroup) -> None:
@@ -154,9 +158,12 @@ class Feed:
     async def _next_message(self, subscription: PubSub) -> Json | None:
         try:
             message: Json | None = await subscription.get_message(timeout=math.inf)
-        except ResponseError:
+        except ResponseError as error:
             if self._probing is None:  # Otherwise Valkey has only refused a probe, and the subscription still works.
                 raise
+            if str(error) != self._last_refusal:  # Each request may cause a probe.
+                log_unless_outage(log, "Valkey has refused the cache's probe", error)
+            self._last_refusal = str(error)
             return {"type": "pong", "data": None}
         return message
 

@@ -1,15 +1,17 @@
 """Tells the background worker through Valkey that pages are open. Only then does it poll the Kafka brokers every second."""
 
 import asyncio
-from contextlib import suppress
+import logging
 
 from django.conf import settings
 from redis.exceptions import RedisError
 from servicekit.outbox import idling
 from servicekit.runtime.valkey_async import client_for
+from servicekit.runtime.valkey_errors import log_unless_outage
 
 from board_web.live.feed import Feed
 
+log = logging.getLogger(__name__)
 # This key exists while any web process has a viewer, and a little longer.
 KEY = "board_web:pages-open"
 RENEW_SECONDS, TTL_SECONDS = 5, 15
@@ -26,10 +28,13 @@ class Presence:
         async with client_for(settings.VALKEY_URL, RENEW_SECONDS) as client:
             while True:
                 await self._feed.has_viewers.wait()
-                # The feed already logs that Valkey is down.
-                with suppress(RedisError, OSError):
+                try:
                     await client.set(KEY, "", ex=TTL_SECONDS)
                     await client.publish(idling.channel(), "")  # Keeps the worker awake.
+                except RedisError as error:  # The feed already logs that Valkey is down.
+                    log_unless_outage(log, "Valkey has refused the note that pages are open", error)
+                except OSError:
+                    pass
                 await asyncio.sleep(RENEW_SECONDS)
 
     def end(self) -> None:

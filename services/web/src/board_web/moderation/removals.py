@@ -16,6 +16,7 @@ from django.utils import timezone
 from redis import RedisError
 from servicekit.db import plain_sql
 from servicekit.outbox.leadership import LeaderPeriodic
+from servicekit.runtime.valkey_errors import log_unless_outage
 
 from board_web.accounts import revoking
 from board_web.accounts.models import User
@@ -82,7 +83,8 @@ def resume_all() -> bool:
             continue
         try:
             revoking.announce()  # Copies the token revocations to Valkey, where the services read them.
-        except RedisError:
+        except RedisError as error:
+            log_unless_outage(log, "the revoked tokens cannot be copied to Valkey", error)
             # Without Valkey the services do not learn that the user's tokens are revoked, so keep watching for longer.
             Removal.objects.filter(user_id=removal.user_id).update(watch_until=timezone.now() + WATCH)
         has_more |= run_round(removal)

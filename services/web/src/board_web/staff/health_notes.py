@@ -5,6 +5,7 @@ under Kubernetes (HELM_RELEASE) in Valkey. Each check returns a `Finding`: a sta
 """
 
 import json
+import logging
 import shutil
 import time
 from datetime import datetime
@@ -17,10 +18,12 @@ from django.utils import timezone
 from django.utils.translation import gettext as _
 from redis import RedisError
 from servicekit.runtime.valkey import client_for
+from servicekit.runtime.valkey_errors import log_unless_outage
 
 from board_web.deployment import board_command
 from board_web.staff.health_findings import Finding, State
 
+log = logging.getLogger(__name__)
 KEY_PREFIX = "board:note:"
 TIMEOUT_SECONDS = 1.0
 BACKUP_AGE_MAX_SECONDS = 2 * 24 * 3600  # Two days allow a nightly backup to fail once. The message mentions this duration.
@@ -37,7 +40,10 @@ def _read(name: str, *fields: str) -> list[Any] | None:
             content = Path(settings.DATA_DIRECTORY, "notes", f"{name}.json").read_bytes() if settings.DATA_DIRECTORY else None
         note = json.loads(content)
         return [float(note[field] or 0) for field in fields]
-    except (OSError, RedisError, ValueError, TypeError, KeyError):
+    except RedisError as error:
+        log_unless_outage(log, "Valkey has refused to read a note", error)  # Staff need this page most when something is wrong.
+        return None
+    except (OSError, ValueError, TypeError, KeyError):
         return None
 
 

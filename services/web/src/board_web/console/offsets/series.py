@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from redis import RedisError
+from servicekit.runtime.valkey_errors import raise_unless_outage
 from tinykraft_cluster.samples import WINDOW_MS, Sample, partition_names
 from tinykraft_cluster.values import Group
 
@@ -48,6 +49,7 @@ def recent_samples(snapshot: Snapshot) -> list[Sample]:
         samples = store.samples(snapshots.valkey(), store.RESOLUTIONS[0], from_ms, snapshot.at_ms)
         summary = store.latest_evidence(snapshots.valkey(), from_ms, snapshot.at_ms)
     except RedisError as error:
+        raise_unless_outage(error)
         log.warning("a part of the page is missing: %s", error)
         return []
     if samples and summary is not None:
@@ -78,6 +80,7 @@ class History:
                 )
             self._markers = store.markers(snapshots.valkey(), self._from_ms, self._until_ms)
         except RedisError as error:
+            raise_unless_outage(error)
             log.warning("the history of the offsets is missing: %s", error)
 
     def series(self, group: Group, partition: str = "") -> Series:
