@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 from board_cli.drills import drill_lock
 from board_cli.drills.journal import Journal
 from board_web.console.offsets import store
-from board_web.console.snapshot_store import PREFIX
+from board_web.valkey_names import SAMPLER_WORKING, SNAPSHOTS_WANTED
 from browser.visitor import BrowserMissing, Visitor, open_chromium
 from confluent_kafka import ElectionType
 from confluent_kafka.admin import AdminClient
@@ -107,8 +107,8 @@ def stop_sampler(board: EmbeddedBoard) -> None:
     with Redis(port=board.layout.valkey_port) as valkey:
 
         def has_stopped() -> bool:
-            valkey.delete(f"{PREFIX}wanted")
-            return not valkey.exists(f"{PREFIX}working")
+            valkey.delete(SNAPSHOTS_WANTED)
+            return not valkey.exists(SAMPLER_WORKING)
 
         wait_until(has_stopped, "a sampler that rests")
 

@@ -28,6 +28,7 @@ import requests
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 from peers.postgresql import PostgresMissing, postgresql
+from servicekit.runtime.valkey_names import REVOKED_TOKENS
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
@@ -307,9 +308,8 @@ class ServiceProcess:
 def server_that_takes_tokens(manage: Path, directory: Path) -> Iterator[ServiceProcess]:
     """Run a service's `manage.py web` beside a Valkey with an empty list of revocations, without which it refuses tokens."""
     from peers.valkey import valkey
-    from servicekit.rest import revocations
 
     with valkey(directory) as server, server.client() as client:
-        client.set(revocations.KEY, "{}")
+        client.set(REVOKED_TOKENS, "{}")
         with ServiceProcess(manage, "web", directory / "web.log", VALKEY_URL=server.url) as web:
             yield web

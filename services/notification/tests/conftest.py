@@ -12,6 +12,7 @@ from django.utils import timezone
 from event_histories import id_of
 from notification import badges
 from notification.models import Beginning
+from notification.valkey_names import ALIVE
 from peers.valkey import ValkeyServer, valkey
 from service_suite import client_of
 from servicekit.consuming.positions import Step
@@ -152,7 +153,7 @@ def board(database: Any, server: ValkeyServer, settings: Any, monkeypatch: pytes
     """The service's database was created two days ago, and three members have joined since: 1 민지, 2 Jun, 3 철수."""
     settings.VALKEY_URL = server.url
     badges.valkey().flushall()
-    badges.valkey().set(badges.ALIVE, badges.CURRENT)
+    badges.valkey().set(ALIVE, badges.CURRENT)
     monkeypatch.setattr("notification.api.freshness.is_behind", lambda: False)
     Beginning.objects.update(at=timezone.now() - 2 * DAY)
     found = Board()

@@ -10,11 +10,13 @@ the members whose badges are due.
 from typing import Any
 
 import pytest
+from board_rules.valkey_names import UNSEEN_COUNTS
 from django.test import Client
 from django.utils import timezone
 from notification import badges, selectors, services
 from notification._freshness import Freshness
 from notification.badge_updater import BadgeUpdater
+from notification.valkey_names import ALIVE
 from redis import ResponseError
 from service_suite import NOBODY, client_of
 from servicekit.consuming.positions import Progress
@@ -119,7 +121,7 @@ def test_openapi_document_is_valid_and_has_every_path() -> None:
 
 
 def published_counts() -> dict[int, int]:
-    return {int(member_id): int(count) for member_id, count in badges.valkey().hgetall(badges.COUNTS).items()}
+    return {int(member_id): int(count) for member_id, count in badges.valkey().hgetall(UNSEEN_COUNTS).items()}
 
 
 def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
@@ -155,7 +157,7 @@ def test_responses_are_marked_delayed_and_have_no_texts_while_the_worker_lags(bo
         updater.run_once(set())
         assert shown() == ((True, None, None) if is_delayed else (False, "제목", "댓글"))
     (line,) = board.lines(MINJI)
-    badges.valkey().delete(badges.ALIVE)  # The worker's heartbeat is gone.
+    badges.valkey().delete(ALIVE)  # The worker's heartbeat is gone.
     assert shown() == (True, None, None)
     responses = [
         board.call_api(MINJI, "put", path) for path in (f"mutes/{line['article_id']}", f"notifications/{line['id']}/read")
@@ -167,7 +169,7 @@ def test_responses_are_marked_delayed_and_have_no_texts_while_the_worker_lags(bo
 def test_badges_are_corrected_after_a_valkey_outage(board: Any, settings: Any) -> None:
     updater, url = BadgeUpdater(), settings.VALKEY_URL
     updater.run_once(set())
-    badges.valkey().hset(badges.COUNTS, str(CHULSU), "5")  # A wrong count.
+    badges.valkey().hset(UNSEEN_COUNTS, str(CHULSU), "5")  # A wrong count.
     settings.VALKEY_URL = f"redis://{NOBODY}/0"  # Nothing listens at this address.
     board.comment(JUN, board.post(MINJI))
     updater.run_once(badges.changed_members.take(0))

@@ -13,6 +13,7 @@ from typing import Any
 from unittest.mock import Mock, patch
 
 import pytest
+from board_rules.valkey_names import UNREAD_THREADS, UNSEEN_COUNTS
 from django.test import Client
 from django.utils import timezone
 from notification import badges, fan_out, members, rebuilding
@@ -43,7 +44,7 @@ def as_web(method: str, path: str, body: Any = None) -> Any:
 
 
 def badge(member_id: int) -> int:
-    return int(badges.valkey().hget(badges.COUNTS, str(member_id)) or 0)
+    return int(badges.valkey().hget(UNSEEN_COUNTS, str(member_id)) or 0)
 
 
 def test_writing_in_a_thread_follows_it_until_the_member_unfollows(board: Any) -> None:
@@ -156,9 +157,9 @@ def test_reading_a_page_of_a_thread_marks_its_notifications_as_read(board: Any) 
     board.decide("lock", "article", post)
     assert board.call_api(MINJI, "put", f"threads/{post}/read", {"comment_ids": [first]})["unread"] == 2
     # THREADS has a bit filter for each member, in which a post with unread notifications sets bit `id % FILTER_BITS`.
-    assert int(badges.valkey().hget(badges.THREADS, "1")) == 1 << int(post) % badges.FILTER_BITS
+    assert int(badges.valkey().hget(UNREAD_THREADS, "1")) == 1 << int(post) % badges.FILTER_BITS
     assert board.call_api(MINJI, "put", f"threads/{post}/read", {})["unread"] == 1
-    assert not badges.valkey().exists(badges.THREADS)
+    assert not badges.valkey().exists(UNREAD_THREADS)
 
 
 def test_the_badge_of_a_backlog_is_capped_and_exact_below_the_cap(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -172,7 +173,7 @@ def test_the_badge_of_a_backlog_is_capped_and_exact_below_the_cap(board: Any, mo
     board.comment(JUN, post)
     badges.publish_counts([MINJI])
     assert (badge(MINJI), board.unseen(MINJI)) == (2, 5)
-    assert int(badges.valkey().hget(badges.THREADS, "1")) >> int(post) % badges.FILTER_BITS & 1
+    assert int(badges.valkey().hget(UNREAD_THREADS, "1")) >> int(post) % badges.FILTER_BITS & 1
     for comment in comments:
         board.remove_comment(comment)
     badges.publish_counts([MINJI])

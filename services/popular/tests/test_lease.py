@@ -17,11 +17,12 @@ from unittest.mock import MagicMock, Mock
 import pytest
 from board_rules.reading import announcements
 from board_rules.reading import lease as leases
-from board_rules.reading.announcements import CLOSING_KEY, KEY, announce, announce_closing, says_public
+from board_rules.reading.announcements import announce, announce_closing, says_public
 from board_rules.reading.lease import lease
 from board_rules.reading.policy import EVERYBODY, MEMBERS, STAFF, Policy
+from board_rules.valkey_names import READING, READING_CLOSING
 from private_reading import Reading, reading
-from redis import Redis, RedisError
+from redis import Redis, exceptions
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
 from waiting import wait_until
@@ -160,7 +161,7 @@ def test_the_listener_renews_after_each_message_and_every_few_seconds_while_anyt
         steps.append(timeout)
         for message in messages:
             return message
-        raise RedisError
+        raise exceptions.ConnectionError
 
     valkey = MagicMock()
     valkey.pubsub().__enter__().configure_mock(subscribe=steps.append, get_message=get_message)
@@ -172,7 +173,7 @@ def test_the_listener_renews_after_each_message_and_every_few_seconds_while_anyt
         announcements.listen(renew)
     # The numbers are the timeouts of the waits: 5 s until a renewal has succeeded, and 60 s after one. After a wait without a
     # message, the subscription is checked.
-    assert (steps, renew.call_count) == ([KEY, 5, 60, 5, "checked", 60, 60], 5)
+    assert (steps, renew.call_count) == ([READING, 5, 60, 5, "checked", 60, 60], 5)
     sleep.assert_called_once_with(5)
 
 
@@ -197,9 +198,9 @@ def test_one_thread_at_a_time_repeats_the_announcement(monkeypatch: pytest.Monke
 def test_private_policy_is_announced_even_while_the_closing_key_exists(client: Redis) -> None:
     """The closing key says that something is about to become private. It blocks only outdated "public" announcements."""
     assert announce_closing()
-    assert 0 < client.ttl(CLOSING_KEY) <= 30
+    assert 0 < client.ttl(READING_CLOSING) <= 30
     announce(Policy(MEMBERS, revision="7"), may_be_outdated=True)
-    assert client.get(KEY) == "private 7"
+    assert client.get(READING) == "private 7"
 
 
 def test_public_announcement_is_never_trusted_behind_sentinel(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,10 +15,11 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from board_rules.reading.announcements import KEY, announce, announce_closing, says_public
+from board_rules.reading.announcements import announce, announce_closing, says_public
 from board_rules.reading.lease import RENEW_SECONDS, VALID_SECONDS, lease
 from board_rules.reading.policy import EVERYBODY, MEMBERS, STAFF, Policy
 from board_rules.reading.routes import NEW_TOKEN_SECONDS, Rule, credentials_of, rule_of
+from board_rules.valkey_names import READING
 from django.test import Client, RequestFactory
 from django.urls import resolve
 from event_histories import BEGIN, History
@@ -31,6 +32,7 @@ from redis import Redis
 from service_suite import bearer, client_of
 from servicekit.rest import revocations, service_key
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.valkey_names import SERVICE_KEY
 from tinykraft.testing.ports import free_ports
 
 __all__ = ["reading"]
@@ -121,7 +123,7 @@ def test_public_announcement_is_not_trusted_after_a_valkey_restart(settings: Any
         server.kill()
         server.start()
         with server.client() as restarted:
-            assert restarted.get(KEY).startswith("public")
+            assert restarted.get(READING).startswith("public")
         assert says_public() is None
         announce(Policy(), may_be_outdated=True)
         assert says_public() is True
@@ -144,7 +146,7 @@ def test_public_announcement_is_not_trusted_on_either_side_of_a_failover(
         replica.replicaof("NO", "ONE")  # Promote the replica.
         for server, client in ((first, primary), (second, replica)):
             settings.VALKEY_URL = server.url
-            assert client.get(KEY).startswith("public")
+            assert client.get(READING).startswith("public")
             assert says_public() is None
 
 
@@ -190,7 +192,7 @@ def test_full_valkey_still_stores_the_announcement_and_the_service_key(client: R
     try:
         announce(Policy(MEMBERS))
         assert says_public() is False
-        assert service_key.headers()[service_key.HEADER] == client.get(service_key.KEY)
+        assert service_key.headers()[service_key.HEADER] == client.get(SERVICE_KEY)
     finally:
         client.config_set("maxmemory", before)
 

@@ -17,7 +17,7 @@ from service_suite import client_of
 from servicekit.outbox.watermarks import Watermarks
 from servicekit.projections import reads
 from servicekit.rest.caching import CONTROL, EPOCH, GROUPS
-from servicekit.runtime import change_feed
+from servicekit.runtime.valkey_names import CHANGES_CHANNEL
 
 __all__ = ["reading"]
 POST = "/v1/articles/100"
@@ -68,10 +68,10 @@ def test_list_for_which_the_owner_was_asked_is_not_cached() -> None:
 def test_asking_for_a_version_that_does_not_exist_invalidates_nothing(client: Redis) -> None:
     Client().get("/v1/articles/100?at_least=999")  # The owners' first response may add parts to the document.
     with client.pubsub() as subscription:
-        subscription.subscribe(change_feed.CHANNEL)
+        subscription.subscribe(CHANGES_CHANNEL)
         subscription.get_message(timeout=30)
         assert Client().get("/v1/articles/100?at_least=999")["X-Source"] == "origin"
-        client.publish(change_feed.CHANNEL, "end")
+        client.publish(CHANGES_CHANNEL, "end")
         assert subscription.get_message(timeout=30)["data"] == "end"
 
 

@@ -15,7 +15,6 @@ from board_cli.deployment.current import deployment
 from board_cli.deployment.purge_record import OVERDUE_SECONDS, Record, write_json
 from board_cli.terminal import Terminal
 
-KEY_PREFIX = "board:note:"
 # In Kubernetes a CronJob purges, on a schedule unknown here. It is overdue after this time, as in deploy/monitoring/alerts.yml.
 CRON_JOB_SECONDS = 30 * 3600
 # A nightly backup that keeps failing renews its note within hours. An older note means that the backups were turned off.
@@ -77,14 +76,15 @@ def _write(data: Path, name: str, note: dict[str, Any]) -> None:
 
 
 def _write_to_valkey(name: str, note: dict[str, Any]) -> None:
-    """Raises OSError if Valkey fails. The imports are here because the supervisor loads this module, and needs no redis."""
+    """Raises OSError if Valkey fails. The imports are here because the supervisor loads this module, and needs neither."""
     from redis import RedisError  # noqa: PLC0415 - see above
+    from servicekit.runtime.valkey_names import UPKEEP_NOTE  # noqa: PLC0415 - see above
 
     from board_cli.clients import valkey  # noqa: PLC0415 - see above
 
     try:
         url, password_file = valkey.server_urls(os.environ["VALKEY_URL"])[0], os.environ.get("VALKEY_PASSWORD_FILE", "")
         with valkey.connect(url, password_file, valkey.TIMEOUT_SECONDS) as client:
-            client.set(KEY_PREFIX + name, json.dumps(note))
+            client.set(UPKEEP_NOTE.format(name=name), json.dumps(note))
     except RedisError as error:
         raise OSError(str(error)) from error

@@ -8,6 +8,7 @@ from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
 
 from redis import Redis, RedisError, Sentinel
 from servicekit.runtime.valkey_errors import is_outage
+from servicekit.runtime.valkey_names import SERVICE_KEY
 
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
@@ -15,7 +16,6 @@ from board_cli.services import SERVICES
 
 TIMEOUT_SECONDS = 2.0
 SENTINEL_PORT = 26379
-SERVICE_KEY = "servicekit:service-key"
 # Returns the stored key, or else stores and returns ARGV[1], even when Valkey is out of memory (`servicekit.rest.service_key`).
 _GET_OR_CREATE = """#!lua flags=allow-oom
 return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'GET') or ARGV[1]

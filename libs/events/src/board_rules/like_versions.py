@@ -10,6 +10,8 @@ from django.db import transaction
 from servicekit.db.sqlite_lock import after_unlock
 from servicekit.outbox.changes import changes
 
+from board_rules.valkey_names import LIKE_VERSION
+
 # This outlasts the five seconds after which a lagging read-view asks the article service anyway (ADR 0188).
 NOTED_SECONDS = 15
 # The notes of two writers can arrive in either order, so the higher version stays. A full Valkey accepts the script too.
@@ -19,7 +21,7 @@ if tonumber(ARGV[1]) > tonumber(redis.call('GET', KEYS[1]) or 0) then redis.call
 
 
 def key_of(article_id: int | str) -> str:
-    return f"article:like-version:{article_id}"
+    return LIKE_VERSION.format(article_id=article_id)
 
 
 def note_after_commit(article_id: int, like_version: int) -> None:

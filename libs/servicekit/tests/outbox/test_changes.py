@@ -8,13 +8,14 @@ from redis import exceptions
 from servicekit.outbox import changes
 from servicekit.runtime import change_feed
 from servicekit.runtime.project import service_name
+from servicekit.runtime.valkey_names import CHANGES_CHANNEL
 
 
 def test_a_note_sets_its_key_and_is_passed_on_even_by_a_full_valkey(tmp_path, monkeypatch):
     monkeypatch.setattr(changes, "NOTED_SECONDS", 600)
     with valkey(tmp_path) as server, server.client() as client, client.pubsub() as subscription:
         monkeypatch.setattr(changes, "_client", lambda *_: client)
-        subscription.subscribe(change_feed.CHANNEL)
+        subscription.subscribe(CHANGES_CHANNEL)
         subscription.get_message(timeout=30)
         changes.Changes().note("6")
         assert 0 < client.ttl("changed:6") <= changes.NOTED_SECONDS

@@ -21,6 +21,7 @@ from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.sending import relay, relay_pacing
 from servicekit.rest import revocations
+from servicekit.runtime.valkey_names import REVOKED_TOKENS
 from waiting import wait_until
 
 from .sending.test_relay import running
@@ -48,7 +49,7 @@ def test_token_revocations_are_received_after_a_valkey_restart(tmp_path: Path, s
         with subprocess.Popen([sys.executable, "-c", FOLLOWER, server.url], stdout=subprocess.PIPE, text=True) as follower:
             try:
                 assert follower.stdout is not None
-                wait_until(lambda: client.pubsub_numsub(revocations.KEY)[0][1] == 1, "the subscription")
+                wait_until(lambda: client.pubsub_numsub(REVOKED_TOKENS)[0][1] == 1, "the subscription")
                 revocations.announce({7: 1})  # Revoke the tokens of user 7 below generation 1.
                 assert follower.stdout.readline() == "7\n"
                 server.kill()

@@ -27,6 +27,7 @@ from servicekit.projections import topic_watch
 from servicekit.projections.projecting import DocumentProjection
 from servicekit.projections.rebuild import Renewal, rebuild
 from servicekit.projections.store import Change, ProjectionStore, connect
+from servicekit.runtime.valkey_names import Note
 from waiting import wait_until
 
 
@@ -266,7 +267,7 @@ def test_rebuild_rejects_a_log_that_contradicts_the_live_projections_positions_o
     store.skip(Step(topic, 0, 0, 7))  # The projection's offset in partition 0 is now 7, but the log is empty.
     with pytest.raises(RebuildFailed, match="ends at offset 0, and the projection has read it up to 7"):
         rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
-    store.note(topic_watch.NOTE, {topic: "a former id"})  # The stored topic id differs from the broker's.
+    store.note(Note.TOPIC_IDS, {topic: "a former id"})  # The stored topic id differs from the broker's.
     watch = topic_watch.TopicWatch(Topics(kafka.bootstrap_servers, "test"), [(topic, number) for number in range(3)], store)
     for _ in ("before the worker has noticed it", "afterwards"):
         with pytest.raises(RebuildFailed, match="has replaced a former topic"):

@@ -13,8 +13,8 @@ from servicekit.projections.reads import now_ms
 from servicekit.runtime.valkey_errors import raise_unless_outage
 
 from notification import badges
+from notification.valkey_names import ENDS
 
-ENDS = "notification:ends"  # A hash from "TOPIC:PARTITION" to a time in milliseconds since the Unix epoch.
 EXPIRY_SECONDS = 60
 _REQUIRED_FIELDS = {f"{topic}:{number}".encode() for topic in (ARTICLE_TOPIC, COMMENT_TOPIC) for number in range(PARTITIONS)}
 

@@ -26,6 +26,7 @@ from servicekit.runtime.valkey_errors import is_outage, raise_unless_outage
 from notification import badges
 from notification._freshness import store_ends
 from notification.models import RETENTION, Broadcast, Decision, Notification
+from notification.valkey_names import ALIVE, WORKERS
 
 log = logging.getLogger(__name__)
 HEARTBEAT_SECONDS = 5.0
@@ -98,8 +99,8 @@ class BadgeUpdater:
             member_ids = badges.changed_members.take(0.0 if self._ids_to_compare else until_heartbeat)
         try:  # Withdraw the heartbeat. The last worker also deletes ALIVE, which says that a worker runs.
             badges.report_state(self._worker_id, b"", ALIVE_SECONDS)
-            if not badges.valkey().exists(badges.WORKERS):
-                badges.valkey().delete(badges.ALIVE)
+            if not badges.valkey().exists(WORKERS):
+                badges.valkey().delete(ALIVE)
         except RedisError as error:
             raise_unless_outage(error)
 

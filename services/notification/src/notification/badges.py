@@ -9,6 +9,7 @@ import threading
 from collections.abc import Collection
 from functools import cache, partial
 
+from board_rules.valkey_names import UNREAD_THREADS, UNSEEN_COUNTS
 from django.conf import settings
 from django.db import transaction
 from django.db.models import QuerySet
@@ -19,25 +20,19 @@ from servicekit.runtime.valkey_errors import is_outage, raise_unless_outage
 
 from notification import selectors
 from notification.models import Notification
+from notification.valkey_names import ALIVE, MEMBER_SEQUENCES, SEQUENCE, WORKERS
 
 log = logging.getLogger(__name__)
-# A hash from member id to count, without zeros, and a pub/sub channel that gets the message "MEMBER COUNT" for each change.
-COUNTS = CHANNEL = "notification:unseen"
-# Likewise a hash and a channel, with each member's Bloom filter of the posts with unread notifications: an integer whose bit
+# Each member has a Bloom filter of the posts with unread notifications. It is an integer whose bit
 # `article id % FILTER_BITS` is set for each. A post's page asks this service to mark notifications read only if its bit is set.
-THREADS, FILTER_BITS = "notification:threads", 509
-# The last sequence number that was taken, and a hash from member id to the sequence number of the stored count.
-SEQUENCE, MEMBER_SEQUENCES = "notification:drawn", "notification:numbers"
-# The heartbeats of the workers (Kafka consumers) that have partitions: a sorted set of "STATE WORKER", scored by expiry time.
-WORKERS = "notification:workers"
-ALIVE = "notification:alive"  # This key exists while a worker runs. Its value is CURRENT, or BEHIND while any worker lags.
+FILTER_BITS = 509
 CURRENT, BEHIND = b"current", b"behind"
 TIMEOUT_SECONDS = 1.0
 BATCH = 200
 # An update must stay cheap for a member who never reads. Beyond BACKLOG unread notifications, the count is capped at COUNT_MAX,
 # which pages show as "99+", and all bits of the filter are set.
 BACKLOG, COUNT_MAX = 500, 100
-# Lua. KEYS are COUNTS, MEMBER_SEQUENCES and THREADS.
+# Lua. KEYS are UNSEEN_COUNTS, MEMBER_SEQUENCES and UNREAD_THREADS.
 # ARGV is a sequence number, then (member, count, filter) triples. A member is skipped if a higher number is already stored.
 _PUBLISH_COUNTS = """
 local function update(key, member, value)
@@ -128,12 +123,14 @@ def publish_counts(member_ids: Collection[int]) -> None:
         counts |= {member_id: selectors.unseen_count_up_to(member_id, COUNT_MAX) for member_id in backlogged_ids}
         filters |= dict.fromkeys(backlogged_ids, (1 << FILTER_BITS) - 1)  # All bits are set.
         values = (str(part) for member_id in batch for part in (member_id, counts[member_id], filters[member_id]))
-        valkey().eval(_PUBLISH_COUNTS, 3, COUNTS, MEMBER_SEQUENCES, THREADS, str(sequence), *values)
+        valkey().eval(_PUBLISH_COUNTS, 3, UNSEEN_COUNTS, MEMBER_SEQUENCES, UNREAD_THREADS, str(sequence), *values)
 
 
 def members_with_badges() -> set[int]:
     """Return the members who have anything unread according to Valkey or to the database."""
-    in_valkey = {int(member_id) for key in (COUNTS, THREADS) for member_id, _ in valkey().hscan_iter(key, count=BATCH)}
+    in_valkey = {
+        int(member_id) for key in (UNSEEN_COUNTS, UNREAD_THREADS) for member_id, _ in valkey().hscan_iter(key, count=BATCH)
+    }
     return in_valkey.union(Notification.objects.filter(is_read=False).values_list("recipient_id", flat=True).distinct())
 
 

@@ -4,7 +4,7 @@ Web owns the blocks. A change applies to the copy here at once, and outlasts any
 sends before it has collected the change.
 """
 
-from board_rules.blocks import CHANGES_CHANNEL
+from board_rules.valkey_names import BLOCK_CHANGES_CHANNEL
 from django.db import transaction
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.waking import publish_wakeup
@@ -27,7 +27,7 @@ def record(member_id: int, blocked_ids: set[int]) -> None:
     BlockChange.objects.bulk_create(
         BlockChange(member_id=member_id, blocked_id=user_id, is_blocked=user_id in blocked_ids) for user_id in changed_ids
     )
-    transaction.on_commit(lambda: publish_wakeup(CHANGES_CHANNEL))
+    transaction.on_commit(lambda: publish_wakeup(BLOCK_CHANGES_CHANNEL))
 
 
 def applied_to(member_id: int, blocked_ids: set[int]) -> set[int]:

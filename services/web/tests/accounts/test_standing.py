@@ -28,6 +28,7 @@ from servicekit.outbox.publishing import now
 from servicekit.rest import revocations
 from servicekit.rest.identity import TokenAuthentication
 from servicekit.rest.problems import BadInput, NotFound
+from servicekit.runtime.valkey_names import REVOKED_TOKENS
 from servicekit.testing import published
 
 PASSWORD = "outbox before broker"
@@ -191,7 +192,7 @@ def test_tokens_are_revoked_while_valkey_is_out_of_memory(valkey: ValkeyServer) 
         try:
             with pytest.raises(OutOfMemoryError):
                 client.set("anything", "else")
-            subscription.subscribe(revocations.KEY)
+            subscription.subscribe(REVOKED_TOKENS)
             assert subscription.get_message(timeout=30)["type"] == "subscribe"
             standing.suspend(mina, by=None, reason="spam")
             assert not is_accepted(minas_token) and is_accepted(juns_token)

@@ -173,7 +173,7 @@ def test_outage_of_the_cluster_does_not_count_as_waiting(record, valkey):
 
 
 def test_evidence_under_the_former_key_is_read_and_expires_but_none_is_written_there(valkey):
-    former_key = f"{store.PREFIX}evidence"
+    former_key = "board_web:offsets:1:evidence"
     valkey.zadd(former_key, {zlib.compress(json.dumps([1000, {GROUP: [{}, 5000]}]).encode()): 1000})
     assert store.latest_evidence(valkey, 0, 2000).evidence[GROUP].interval_ms == 5000
     Recorder(valkey).record(1_000_000, cluster((1, 2)))

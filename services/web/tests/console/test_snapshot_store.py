@@ -18,7 +18,7 @@ from board_web.console.history import next_snapshot
 from board_web.console.offsets import store
 from board_web.console.sampler import Sampler
 from board_web.console.snapshots import Snapshot, encode, shown
-from board_web.live.feed import CLUSTER_CHANNEL
+from board_web.valkey_names import CLUSTER_CHANNEL, GROUPS_MONITORED, SAMPLER_WORKING, SNAPSHOTS, SNAPSHOTS_WANTED
 from django.core.exceptions import BadRequest
 from django.test import RequestFactory
 from peers.valkey import ValkeyServer
@@ -107,8 +107,8 @@ def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, mo
     assert ask().cluster.brokers == cluster().brokers
     wait_until(lambda: FakeWatch.looks > 2, "more snapshots")
     # When no page asks any more, the sampler becomes idle. The next page must get a new snapshot, not the last stored one.
-    client.delete(f"{snapshot_store.PREFIX}wanted")
-    wait_until(lambda: not client.exists(f"{snapshot_store.PREFIX}working"), "the sampler to become idle")
+    client.delete(SNAPSHOTS_WANTED)
+    wait_until(lambda: not client.exists(SAMPLER_WORKING), "the sampler to become idle")
     snapshot_count = FakeWatch.looks
     assert int(ask().cluster.cluster_id) > snapshot_count
 
@@ -135,7 +135,7 @@ def test_scrapes_keep_a_clubs_statuses_current_without_the_pace_of_an_open_page(
     FakeWatch.answers = False
     wait_until(lambda: cluster_up(sampling) == [0], "the metrics of an outage")
     assert snapshot_store.last(client) is None
-    assert 0 < client.ttl(f"{snapshot_store.PREFIX}monitored") <= snapshot_store.MONITORED_SECONDS
+    assert 0 < client.ttl(GROUPS_MONITORED) <= snapshot_store.MONITORED_SECONDS
 
 
 def test_standby_replica_reports_no_metrics_but_keeps_the_leader_recording(client: Redis) -> None:
@@ -159,7 +159,7 @@ def test_earlier_snapshot_is_found_by_its_time(client: Redis) -> None:
     # Store the snapshots 0, 1 and 2, ten seconds apart. A stream entry's id is its time.
     for number in range(3):
         client.xadd(
-            f"{snapshot_store.PREFIX}kept",
+            SNAPSHOTS,
             {"look": encode(next_snapshot(None, first_ms + number, cluster(number)))},
             id=f"{first_ms + number * 10_000}",
         )
@@ -188,7 +188,7 @@ def test_missing_or_unreadable_snapshot_raises_unavailable(client: Redis, monkey
     monkeypatch.setattr(snapshot_store, "WAIT_MS", 1)
     with pytest.raises(Unavailable, match="does the worker of this service run"):
         ask()
-    client.xadd(f"{snapshot_store.PREFIX}kept", {"look": b"what another release wrote"})
+    client.xadd(SNAPSHOTS, {"look": b"what another release wrote"})
     with pytest.raises(Unavailable, match="this is not a cluster snapshot"):
         ask()
     assert snapshots.LAGS_MAX * snapshots.LAG_SECONDS == 600  # The lag history covers ten minutes.

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 from board_web.counting import reading, valkey, writing
 from board_web.counting.models import CountedBatch, Views
+from board_web.valkey_names import VIEWS_CHANNEL
 from django.core.management import call_command
 from django.core.management.base import CommandError
 from django.test import RequestFactory
@@ -79,7 +80,7 @@ def test_the_first_view_of_a_batch_wakes_the_worker(client: Redis) -> None:
 
 def test_new_view_count_is_published_to_open_pages(client: Redis, counter: writing.ViewCounter) -> None:
     with client.pubsub(ignore_subscribe_messages=False) as subscription:
-        subscription.subscribe(valkey.UPDATES_CHANNEL)
+        subscription.subscribe(VIEWS_CHANNEL)
         assert subscription.get_message(timeout=30)["type"] == "subscribe"
         valkey.see(client, ARTICLE, "a")
         counter.write_batch()

@@ -13,6 +13,7 @@ from board_web.counting.importing import views_import
 from board_web.counting.models import Views
 from board_web.live import presence
 from board_web.republishing import ViewCounts
+from board_web.valkey_names import PAGES_OPEN
 from django.db import transaction
 from django.test import RequestFactory
 from peers.valkey import ValkeyServer
@@ -184,7 +185,7 @@ def test_an_import_may_give_the_viewers_and_later_ones_are_added(client: Redis) 
 
 
 def test_viewers_are_counted_while_a_page_is_open(client: Redis) -> None:
-    client.set(presence.KEY, "", ex=presence.TTL_SECONDS)
+    client.set(PAGES_OPEN, "", ex=presence.TTL_SECONDS)
     see(client, post_of_age(0), 1, 2)
     assert last_counts() == (2, 2)
 

@@ -11,6 +11,7 @@ import pytest
 from board_web.console import sampler, snapshot_store
 from board_web.live import presence
 from board_web.live.feed import Feed
+from board_web.valkey_names import PAGES_OPEN
 from peers.valkey import ValkeyServer
 from redis import Redis
 from tinykraft_cluster.snapshots import NoResponse
@@ -44,11 +45,11 @@ def test_sampler_polls_the_cluster_when_a_page_is_open(
         with feed.viewer(0):
             await asyncio.to_thread(wait_until, lambda: snapshot_store.has_viewers(client), "the presence key")
             await worker._idle(watch)
-            assert watch.asked == 2 and client.ttl(presence.KEY) > 0
+            assert watch.asked == 2 and client.ttl(PAGES_OPEN) > 0
         assert not feed.has_viewers.is_set()
         announcing.cancel()
         await asyncio.wait([announcing])
 
     with Redis.from_url(server.url) as client:
-        client.delete(presence.KEY)
+        client.delete(PAGES_OPEN)
         asyncio.run(asyncio.wait_for(scenario(client), 60))

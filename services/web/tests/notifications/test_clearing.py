@@ -7,6 +7,7 @@ for each member, in which a post with unread notifications sets bit `id % FILTER
 from collections.abc import Callable
 
 import pytest
+from board_rules.valkey_names import UNREAD_THREADS
 from board_services import BoardServices
 from board_web.live import badges
 from board_web.notifications import service
@@ -26,7 +27,7 @@ def test_only_a_thread_with_notifications_costs_a_request(
         return {"unseen": 7}
 
     monkeypatch.setattr(service, "read_thread", read_thread)
-    monkeypatch.setattr(badges, "unread_threads", badges.Badges(badges.THREADS))
+    monkeypatch.setattr(badges, "unread_threads", badges.Badges(UNREAD_THREADS))
     # The page waits only briefly for the answer, which a busy test machine could miss.
     monkeypatch.setattr("board_web.notifications.clearing.WAIT_SECONDS", 60)
     # `apply` takes an update of the form "<member id> <filter>". First only another post's bit is set.

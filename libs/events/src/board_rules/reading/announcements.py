@@ -19,12 +19,11 @@ from servicekit.runtime.valkey import SENTINEL_SCHEMES, check_subscription, clie
 from servicekit.runtime.valkey_errors import log_unless_outage, raise_unless_outage
 
 from board_rules.reading.policy import Policy
+from board_rules.valkey_names import READING, READING_CLOSING, READING_SERVER
 
 log = logging.getLogger(__name__)
-KEY = "article:reading"  # The announcement: "public REVISION" or "private REVISION". Also the name of the Pub/Sub channel.
-# "Closing" means making something private. While this key exists, a transaction that does so may be about to commit.
-CLOSING_KEY, CLOSING_SECONDS = f"{KEY}:closing", 30
-SERVER_KEY = f"{KEY}:server"  # The identity of the server that has stored the announcement.
+# "Closing" means making something private. This is the lifetime of the key that announces it.
+CLOSING_SECONDS = 30
 TIMEOUT_SECONDS, CLOSING_TIMEOUT_SECONDS = 0.25, 1.0
 RETRY_SECONDS, SILENCE_SECONDS = 5.0, 60.0  # How long `listen` waits after a failed and after a successful renewal.
 # Lua that sets `identity` to run_id (new at each start) plus master_replid (new when the server changes its role or drops its
@@ -36,8 +35,8 @@ if type(info) == 'string' and info:find('role:master', 1, true) and info:find('r
     identity = run and history and run .. history or ''
 end
 """
-# KEYS are KEY, CLOSING_KEY and SERVER_KEY. ARGV are the value, the condition ("closing", "unless closing" or "always") and
-# CLOSING_SECONDS. With the flag allow-oom the script may write while Valkey is full.
+# KEYS are READING, READING_CLOSING and READING_SERVER. ARGV are the value, the condition ("closing", "unless closing" or
+# "always") and CLOSING_SECONDS. With the flag allow-oom the script may write while Valkey is full.
 _ANNOUNCE = f"""#!lua flags=allow-oom
 if ARGV[2] == 'closing' then
     redis.call('SET', KEYS[2], '', 'EX', ARGV[3])
@@ -53,7 +52,7 @@ if redis.call('GET', KEYS[3]) ~= identity then
     redis.call('SET', KEYS[3], identity)
 end
 """
-# Returns the announcement, and whether this same server process has stored it. KEYS are KEY and SERVER_KEY.
+# Returns the announcement, and whether this same server process has stored it. KEYS are READING and READING_SERVER.
 _READ = f"""#!lua flags=no-writes
 {_IDENTIFY}
 return {{redis.call('GET', KEYS[1]), identity ~= '' and redis.call('GET', KEYS[2]) == identity}}
@@ -80,7 +79,7 @@ def announce(policy: Policy, *, may_be_outdated: bool = False) -> None:
 
 def _send(client: Redis, value: str, condition: str) -> bool:
     try:
-        client.eval(_ANNOUNCE, 3, KEY, CLOSING_KEY, SERVER_KEY, value, condition, str(CLOSING_SECONDS))
+        client.eval(_ANNOUNCE, 3, READING, READING_CLOSING, READING_SERVER, value, condition, str(CLOSING_SECONDS))
     except RedisError as error:
         if condition == "closing":  # Nothing is committed yet, so the request may fail.
             raise_unless_outage(error)
@@ -110,7 +109,7 @@ def says_public() -> bool | None:
     if url.startswith(SENTINEL_SCHEMES):
         return None
     try:
-        reply: Any = _client(url).eval(_READ, 2, KEY, SERVER_KEY)
+        reply: Any = _client(url).eval(_READ, 2, READING, READING_SERVER)
     except RedisError as error:
         log_unless_outage(log, "the announcement of the reading policy cannot be read", error)
         return None
@@ -133,7 +132,7 @@ def listen(renew: Callable[[], bool]) -> None:
 
 def _renew_after_each_announcement(renew: Callable[[], bool]) -> None:
     with _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
-        changes.subscribe(KEY)
+        changes.subscribe(READING)
         # The confirmation of the subscription also triggers `renew`, so a change before it is not missed.
         is_renewed = False
         while True:

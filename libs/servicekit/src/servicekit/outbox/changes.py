@@ -17,11 +17,10 @@ from servicekit.runtime import change_feed
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import service_name, valkey_url
 from servicekit.runtime.valkey_errors import is_outage
+from servicekit.runtime.valkey_names import CHANGES_CHANNEL, RECENT_CHANGE
 
 log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
-# All services share these keys, so they do not begin with the name of a service.
-KEY_PREFIX = "changed"
 # One round trip does both. A full Valkey refuses the key, and `pcall` lets the script go on.
 _NOTE = """
 redis.pcall('SET', KEYS[1], '', 'EX', ARGV[1])
@@ -43,15 +42,15 @@ class Changes:
     def note(self, subject: str) -> None:
         """Tell the caches that this subject has changed."""
         message = change_feed.encode([change_feed.of_subject(subject), change_feed.of_publisher(service_name())])
-        self.send("EVAL", _NOTE, 1, f"{KEY_PREFIX}:{subject}", NOTED_SECONDS, change_feed.CHANNEL, message)
+        self.send("EVAL", _NOTE, 1, RECENT_CHANGE.format(subject=subject), NOTED_SECONDS, CHANGES_CHANNEL, message)
 
     def invalidate(self, *groups: str) -> None:
         """Tell the caches to drop these groups. Call it after the commit of a change that has no event."""
-        self.send("PUBLISH", change_feed.CHANNEL, change_feed.encode(groups))
+        self.send("PUBLISH", CHANGES_CHANNEL, change_feed.encode(groups))
 
     def is_quiet(self, subject: str) -> bool:
         """Return True only if Valkey responds and has no recent change of this subject."""
-        return self.send("EXISTS", f"{KEY_PREFIX}:{subject}") == 0
+        return self.send("EXISTS", RECENT_CHANGE.format(subject=subject)) == 0
 
     def send(self, *command: str | int) -> object:
         """Run a command and return its result, or None if it fails."""

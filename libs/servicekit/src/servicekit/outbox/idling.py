@@ -13,6 +13,7 @@ from django.db import transaction
 
 from servicekit.outbox.waking import WakeupListener, publish_wakeup
 from servicekit.runtime.project import service_name
+from servicekit.runtime.valkey_names import WORK_CHANNEL
 
 AWAKE_SECONDS, SLEEP_SECONDS = 10.0, 12.0
 # A process publishes at most one wake-up in this time. Work that follows closely finds the worker still awake.
@@ -23,7 +24,7 @@ SILENCE_SECONDS = 15.0
 
 def channel() -> str:
     """Return the Pub/Sub channel of this service's wake-ups. Any message on it is one."""
-    return f"work:{service_name()}"
+    return WORK_CHANNEL.format(service=service_name())
 
 
 class Idling:

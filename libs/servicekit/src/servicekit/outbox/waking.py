@@ -13,6 +13,7 @@ from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import service_name, valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
+from servicekit.runtime.valkey_names import RELAY_CHANNEL
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.2
@@ -28,7 +29,7 @@ def valkey_client(url: str, timeout: float) -> Redis:
 
 
 def _channel() -> str:
-    return f"outbox:{service_name()}"
+    return RELAY_CHANNEL.format(service=service_name())
 
 
 class _Waker:

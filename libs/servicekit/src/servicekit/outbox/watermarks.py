@@ -15,6 +15,7 @@ from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_clie
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey_errors import is_outage
+from servicekit.runtime.valkey_names import OUTBOX_WATERMARK
 
 log = logging.getLogger("servicekit.outbox._watermarks")
 # With the flag allow-oom the script may write while Valkey is full.
@@ -22,10 +23,6 @@ _SET = """#!lua flags=allow-oom
 redis.call('SET', KEYS[1], ARGV[1])
 """
 _client = cache(valkey_client)
-
-
-def _key(service: str) -> str:
-    return f"{service}:outbox-watermark"
 
 
 class Watermarks:
@@ -36,7 +33,7 @@ class Watermarks:
         self._cached: dict[str, float] = {}
 
     def store(self, service: str, watermark: float) -> None:
-        self._send("EVAL", _SET, 1, _key(service), watermark)
+        self._send("EVAL", _SET, 1, OUTBOX_WATERMARK.format(service=service), watermark)
 
     def is_recent(self, service: str, seconds: float) -> bool:
         """Whether the service is known to have sent all events that are older than `seconds`.
@@ -44,7 +41,7 @@ class Watermarks:
         What a watermark says stays true, so Valkey is asked only when the cached one is too old.
         """
         if self._cached_age(service) > seconds:
-            self._cached[service] = float(self._send("GET", _key(service)) or 0)
+            self._cached[service] = float(self._send("GET", OUTBOX_WATERMARK.format(service=service)) or 0)
         return self._cached_age(service) <= seconds
 
     def _cached_age(self, service: str) -> float:

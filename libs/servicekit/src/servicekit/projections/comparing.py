@@ -33,6 +33,7 @@ from servicekit.projections.reads import Document, may_be_evicted
 from servicekit.projections.store import ProjectionStore
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.valkey_names import Note
 
 log = logging.getLogger("servicekit.consuming.comparing")
 PAGE_SIZE = 50  # How many ids one request to an owning service has.
@@ -46,7 +47,6 @@ EVENT_TIMEOUT_SECONDS = 10.0
 POLL_SECONDS = 0.5
 LATE_MAX = 500  # A run ends early when more differences than this are deferred to wait for their events.
 NAMED_MAX, TEXT_MAX = 20, 200  # How many differences a run names in the log, and how many characters of each value.
-NOTE = "comparison"  # The key under which the store keeps the bookmark and the last report.
 # One aggregate's item from each endpoint, by the endpoint's name. It is None where the endpoint does not know the id.
 OwnerResponses = Mapping[str, dict[str, Any] | None]
 
@@ -166,7 +166,7 @@ class Comparison:
         try:
             if not self._store.is_current():
                 raise Unavailable("the projection has an older shape and is being rebuilt")
-            self._bookmark = Bookmark(**(self._store.noted(NOTE) or {}).get("bookmark", {}))
+            self._bookmark = Bookmark(**(self._store.noted(Note.COMPARISON) or {}).get("bookmark", {}))
             is_whole_round = self._bookmark == Bookmark()  # Whether this run starts at the beginning of a round.
             for _ in range(PAGES_MAX):
                 self._compare(self._next_page())
@@ -183,7 +183,7 @@ class Comparison:
             log.exception("the comparison failed")
             report.complete, report.problem = False, repr(error)
         try:
-            self._store.note(NOTE, {"bookmark": asdict(self._bookmark), "report": asdict(report)})
+            self._store.note(Note.COMPARISON, {"bookmark": asdict(self._bookmark), "report": asdict(report)})
         except DependencyDown as error:
             report.problem = report.problem or str(error)
         log.log(logging.WARNING if report.problem else logging.INFO, "%s", describe(report))

@@ -1,7 +1,7 @@
 """Names the Valkey keys of a projection (a read model). Stored data depends on these names, so they must not change.
 
-Most keys belong to a generation, which is one copy of the projection, and begin with `NAME:GENERATION`. The script in `reads`
-builds the same names in Lua.
+Most keys belong to a generation, which is one copy of the projection, and begin with `NAME:GENERATION`. No other name may
+begin so, and this module alone says what follows. The script in `reads` builds the same names in Lua.
 """
 
 from dataclasses import dataclass
@@ -10,6 +10,7 @@ from typing import NamedTuple
 from servicekit.consuming.positions import Partition
 from servicekit.projections import entries
 from servicekit.projections.generations import LABEL, Generation
+from servicekit.runtime import valkey_names
 
 
 @dataclass(frozen=True)
@@ -25,26 +26,26 @@ class ProjectionKeys:
     @property
     def pointer(self) -> str:
         """The label of the live generation."""
-        return f"{self.name}:live"
+        return valkey_names.PROJECTION_POINTER.format(projection=self.name)
 
     @property
     def oldest_pointer(self) -> str:
         """The number of the live generation, as releases without shapes stored it."""
-        return f"{self.name}:generation"
+        return valkey_names.PROJECTION_OLDEST_POINTER.format(projection=self.name)
 
     @property
     def rebuild_lock(self) -> str:
-        return f"{self.name}:rebuild"
+        return valkey_names.PROJECTION_REBUILD_LOCK.format(projection=self.name)
 
     @property
     def full(self) -> str:
         """A flag that says that Valkey is full."""
-        return f"{self.name}:full"
+        return valkey_names.PROJECTION_FULL.format(projection=self.name)
 
     @property
     def news(self) -> str:
         """The Pub/Sub channel of the updates for live pages."""
-        return f"{self.name}:news"
+        return valkey_names.PROJECTION_CHANNEL.format(projection=self.name)
 
     @property
     def pattern(self) -> str:
@@ -52,7 +53,7 @@ class ProjectionKeys:
         return f"{self.name}:*"
 
     def note(self, name: str) -> str:
-        return f"{self.name}:{name}"
+        return valkey_names.PROJECTION_NOTE.format(projection=self.name, note=name)
 
     def label_in(self, key: str) -> str | None:
         """Return the label of the generation that a key belongs to, or None if it belongs to none."""
@@ -74,7 +75,7 @@ class GenerationKeys:
     def __init__(self, projection: ProjectionKeys, generation: Generation) -> None:
         self._generation = generation
         self._parts = ("document", *projection.apart)
-        self._prefix = f"{projection.name}:{generation}"
+        self._prefix = valkey_names.PROJECTION_GENERATION.format(projection=projection.name, generation=generation)
         self.pattern = f"{self._prefix}:*"
         self.last_event_ms = f"{self._prefix}:last-event-ms"
         self.ends = f"{self._prefix}:ends"  # A hash that says when the consumer was last at the end of each partition.
@@ -88,6 +89,9 @@ class GenerationKeys:
     def part_prefix(self, part: str, kind: str) -> str:
         """Return what precedes the id in the keys of one part, or of the documents themselves if `part` is "document"."""
         return f"{self._prefix}:{part}:{kind}:"
+
+    def part_pattern(self, part: str, kind: str) -> str:
+        return f"{self.part_prefix(part, kind)}*"
 
     def position(self, partition: Partition) -> str:
         topic, number = partition

@@ -18,6 +18,7 @@ from servicekit.projections.errors import guarded
 from servicekit.projections.generations import OLDEST_SHAPE, Generation
 from servicekit.projections.keys import GenerationKeys, ProjectionKeys
 from servicekit.runtime import change_feed
+from servicekit.runtime.valkey_names import CHANGES_CHANNEL
 
 DELETE_BATCH = 500
 
@@ -77,7 +78,7 @@ class Generations:
         with guarded():
             pipe = self._client.pipeline(transaction=True)
             pipe.set(self._keys.pointer, str(generation))
-            pipe.publish(change_feed.CHANNEL, change_feed.encode(groups))
+            pipe.publish(CHANGES_CHANNEL, change_feed.encode(groups))
             pipe.execute()
         return previous
 

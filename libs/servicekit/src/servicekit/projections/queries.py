@@ -12,7 +12,7 @@ from redis import Redis
 from servicekit.projections import entries, reads
 from servicekit.projections.documents import Change, DocumentFormat
 from servicekit.projections.errors import guarded
-from servicekit.projections.keys import index_member
+from servicekit.projections.keys import ProjectionKeys, index_member
 from servicekit.projections.lifecycle import Generations
 from servicekit.projections.reads import Cutoff, Document, Ranking, ReadResult, Reference
 
@@ -20,10 +20,10 @@ from servicekit.projections.reads import Cutoff, Document, Ranking, ReadResult, 
 class Queries:
     """Reads the generation that a store works on. Only `read` always reads the live one."""
 
-    def __init__(self, client: Redis, name: str, document_format: DocumentFormat, generations: Generations) -> None:
+    def __init__(self, client: Redis, keys: ProjectionKeys, document_format: DocumentFormat, generations: Generations) -> None:
         self._client = client
         self._reader = reads.Reader(client)
-        self._name = name
+        self._names = {"name": keys.name, "pointer": keys.pointer, "full": keys.full}
         self._format = document_format
         self._generations = generations
 
@@ -38,7 +38,7 @@ class Queries:
         extra_key: str | None,
     ) -> ReadResult:
         """Build the argument of the script in `reads`, run it, and parse its reply."""
-        ask: dict[str, Any] = {"name": self._name, "fresh": str(self._generations.first), "kind": kind}
+        ask: dict[str, Any] = {**self._names, "fresh": str(self._generations.first), "kind": kind}
         ask["parts"] = self._format.apart if whole else ()
         if reference is not None:
             ask |= {"field": reference.field, "other": reference.kind}
@@ -87,9 +87,10 @@ class Queries:
 
     def scan(self, kind: str, cursor: str | None, count: int) -> tuple[list[str], str | None]:
         with guarded():
-            prefix = self._generations.current_keys().part_prefix("document", kind)
-            reply = self._client.scan(int(cursor or 0), match=f"{prefix}*", count=count)
+            names = self._generations.current_keys()
+            reply = self._client.scan(int(cursor or 0), match=names.part_pattern("document", kind), count=count)
         next_cursor, keys = cast("tuple[int, list[str]]", reply)
+        prefix = names.part_prefix("document", kind)
         return [key.removeprefix(prefix) for key in keys], str(next_cursor) if next_cursor else None
 
     def misplaced(self, kind: str, changes: Mapping[str, Change]) -> set[str]:

@@ -29,13 +29,14 @@ from servicekit.projections.generations import Generation
 Document: TypeAlias = Any
 # `Queries.read` builds the script's argument, `ask`. It has either `ids`, or an `index` with the fields of a `Ranking`.
 # `name` is the key prefix, `kind` the documents' type (such as "article"), and `fresh` the generation to use if none is live yet.
+# `pointer` and `full` are the keys of those names in `ProjectionKeys`.
 # `field` and `other` are a `Reference`'s field and kind. `parts` names large fields of a document that have keys of their own.
 # `entries` names entries to read of each document (see `entries`), and `extra_key` is any one key to read along.
 # `take` appends a page of an index to `ids` and `scores`, and strips the zeros that pad the ids there. `take_apart` names the
 # header's fields. After the header come the texts of the documents, then of the referenced documents, and then of each part.
 SCRIPT = """
 local ask = cjson.decode(ARGV[1])
-local label = redis.call('GET', ask.name .. ':live') or ask.fresh
+local label = redis.call('GET', ask.pointer) or ask.fresh
 local prefix = ask.name .. ':' .. label .. ':'
 
 local function texts(part, kind, ids)
@@ -128,7 +129,7 @@ end
 -- The client parses one string much faster than a reply of many parts, or than documents that are nested in JSON strings.
 local answer = {cjson.encode({
     label, redis.call('GET', prefix .. 'last-event-ms'), redis.call('HGETALL', prefix .. 'ends'), total, ids, scores,
-    texts('event', ask.kind, ids), wanted, redis.call('MGET', prefix .. 'cutoff:' .. ask.kind, ask.name .. ':full'),
+    texts('event', ask.kind, ids), wanted, redis.call('MGET', prefix .. 'cutoff:' .. ask.kind, ask.full),
     entries, ask.extra_key and redis.call('GET', ask.extra_key) or false,
 })}
 local columns = {documents}

@@ -10,9 +10,9 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from servicekit.consuming.positions import DependencyDown
-from servicekit.projections.comparing import NOTE
 from servicekit.projections.store import ProjectionStore, connect
 from servicekit.rest.problems import NotFound, Unavailable
+from servicekit.runtime.valkey_names import Note
 
 
 class ReportOutput(serializers.Serializer[Any]):
@@ -33,7 +33,7 @@ class ComparisonView(APIView):
     def get(self, request: Request) -> Response:
         with connect(settings.VALKEY_URL) as client:
             try:
-                noted = ProjectionStore(client, settings.SERVICE).noted(NOTE)  # The job stores its report under this key.
+                noted = ProjectionStore(client, settings.SERVICE).noted(Note.COMPARISON)
             except DependencyDown as error:
                 raise Unavailable(str(error)) from error
         if noted is None:

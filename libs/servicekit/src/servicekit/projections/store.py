@@ -70,7 +70,7 @@ class ProjectionStore:
         self._format = DocumentFormat(shape, tuple(apart), has_entries, lazy_entries)
         self._generations = Generations(client, self._keys, shape, pinned=generation)
         self._positions = StoredPositions(client, self._generations)
-        self._queries = Queries(client, name, self._format, self._generations)
+        self._queries = Queries(client, self._keys, self._format, self._generations)
         # `Projecting` hands its events straight to this part, which also takes several at once.
         self.writer = Writer(client, self._keys, self._format, self._generations, tell)
 
@@ -173,7 +173,7 @@ class ProjectionStore:
                 return 0
             oldest_kept_id = int(last[0])
             dropped = 0
-            for key in self._client.scan_iter(match=f"{keys.part_prefix(part, kind)}*", count=DELETE_BATCH):
+            for key in self._client.scan_iter(match=keys.part_pattern(part, kind), count=DELETE_BATCH):
                 if int(key.rpartition(":")[2]) < oldest_kept_id:  # A key ends with its document's id.
                     dropped += self._client.unlink(key)
         return dropped

@@ -17,11 +17,10 @@ from servicekit.consuming.topics import Topic, Topics
 from servicekit.projections.projecting import configured_projection, live_store
 from servicekit.projections.store import ProjectionStore
 from servicekit.runtime.periodic import Periodic
+from servicekit.runtime.valkey_names import Note
 
 log = logging.getLogger("servicekit.consuming.topic_watch")
 INTERVAL_SECONDS = 5.0
-# The keys of two notes (metadata in the store): each topic's last known id, and the topics that were ever recreated.
-NOTE, REPLACED = "topic-ids", "replaced-topics"
 
 
 class TopicWatch(Periodic):
@@ -52,17 +51,17 @@ class TopicWatch(Periodic):
         if problem is not None and problem != self._problem:
             log.error("%s", problem)
         self._problem = problem
-        stored_ids = self._store.noted(NOTE) or {}
+        stored_ids = self._store.noted(Note.TOPIC_IDS) or {}
         for name, topic in existing_topics.items():
             if stored_ids.get(name, topic.id) != topic.id:  # The topic was recreated.
-                self._store.note(REPLACED, (self._store.noted(REPLACED) or {}) | {name: topic.id})
+                self._store.note(Note.REPLACED_TOPICS, (self._store.noted(Note.REPLACED_TOPICS) or {}) | {name: topic.id})
                 self._rewind(name, max(topic.partitions, partition_counts[name]))
                 log.error(
                     "the topic %s was replaced, and is read from its beginning; a rebuild would lack its former events", name
                 )
         ids = stored_ids | {name: topic.id for name, topic in existing_topics.items()}
         if ids != stored_ids:
-            self._store.note(NOTE, ids)
+            self._store.note(Note.TOPIC_IDS, ids)
 
     def _rewind(self, name: str, partitions: int) -> None:
         """Set the topic's positions to 0. The consumer notices that they have moved, and continues from there."""
@@ -73,7 +72,7 @@ class TopicWatch(Periodic):
 
 def replaced_topics(found: Mapping[str, Topic], store: ProjectionStore) -> set[str]:
     """Return the topics that were recreated since this projection first read them. Raises DependencyDown if Valkey is down."""
-    stored_ids, replaced_earlier = store.noted(NOTE) or {}, store.noted(REPLACED) or {}
+    stored_ids, replaced_earlier = store.noted(Note.TOPIC_IDS) or {}, store.noted(Note.REPLACED_TOPICS) or {}
     return {name for name, topic in found.items() if name in replaced_earlier or stored_ids.get(name, topic.id) != topic.id}
 
 

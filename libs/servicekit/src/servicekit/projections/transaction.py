@@ -13,6 +13,7 @@ from typing import Any, cast
 from redis.client import Pipeline
 
 from servicekit.runtime import change_feed
+from servicekit.runtime.valkey_names import CHANGES_CHANNEL
 
 HashField = tuple[str, str]  # The key of a hash, and the name of a field in it.
 # Valkey has no command that reads from several hashes. This script takes a JSON list of HashFields, and returns one of values.
@@ -114,7 +115,7 @@ class BufferedTransaction:
             if removed:
                 pipe.zrem(key, *removed)
         if self._changed_groups:
-            pipe.publish(change_feed.CHANNEL, change_feed.encode(self._changed_groups))
+            pipe.publish(CHANGES_CHANNEL, change_feed.encode(self._changed_groups))
         for channel, message in self._messages:
             pipe.publish(channel, message)
         pipe.execute()

@@ -20,9 +20,9 @@ from servicekit.runtime.environment import DEFAULT_VALKEY_URL
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
+from servicekit.runtime.valkey_names import REVOKED_TOKENS
 
 log = logging.getLogger("servicekit.revocations")
-KEY = "board_web:revoked-tokens"
 # The interval between two checks of the list by the web service, and between two attempts to reach Valkey.
 INTERVAL_SECONDS = 3.0
 # Changes are published on a channel with the key's name. After this long without a message the list is read anyway.
@@ -53,8 +53,8 @@ def announce(generations: Mapping[int, int]) -> None:
     value = json.dumps(generations, sort_keys=True).encode()
     valkey = _client(valkey_url())
     # Skip an unchanged list, because Valkey would append even that write to its append-only file.
-    if valkey.get(KEY) != value:
-        valkey.eval(_ANNOUNCE, 1, KEY, value)
+    if valkey.get(REVOKED_TOKENS) != value:
+        valkey.eval(_ANNOUNCE, 1, REVOKED_TOKENS, value)
 
 
 class Revocations:
@@ -93,7 +93,7 @@ class Revocations:
     def refresh(self) -> None:
         """Read the list. An outage is logged once, and any other failure each time."""
         try:
-            value = _client(valkey_url()).get(KEY)
+            value = _client(valkey_url()).get(REVOKED_TOKENS)
             if isinstance(value, bytes):
                 self._replace({int(user_id): int(lowest) for user_id, lowest in json.loads(value).items()})
         except (RedisError, ValueError, TypeError, AttributeError) as error:
@@ -133,7 +133,7 @@ class Revocations:
 
     def _read_after_each_change(self) -> None:
         with _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
-            changes.subscribe(KEY)
+            changes.subscribe(REVOKED_TOKENS)
             while True:
                 # The subscription's confirmation also counts as a message, so changes from before it are read too.
                 if changes.get_message(timeout=INTERVAL_SECONDS if self._is_failing else REFRESH_SECONDS) is None:

@@ -15,10 +15,10 @@ from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import client_for
 from servicekit.runtime.valkey_errors import is_outage
+from servicekit.runtime.valkey_names import SERVICE_KEY
 
 log = logging.getLogger(__name__)
 HEADER, META_NAME = "X-Service-Key", "HTTP_X_SERVICE_KEY"
-KEY = "servicekit:service-key"
 # Passed as `authorization` to the HTTP client for other services (`Neighbours`), this word stands for the key.
 AS_SERVICE = "service"
 TIMEOUT_SECONDS = 0.5
@@ -42,7 +42,7 @@ class _Stored:
     def read(self) -> str:
         if self._client is not None and not self._breaker.is_open():
             try:
-                self._key = str(self._client.eval(GET_OR_CREATE, 1, KEY, secrets.token_urlsafe()))
+                self._key = str(self._client.eval(GET_OR_CREATE, 1, SERVICE_KEY, secrets.token_urlsafe()))
                 self._cached_until = time.monotonic() + CACHED_SECONDS
             except RedisError as error:
                 if is_outage(error):

@@ -7,7 +7,6 @@ and so before the writer gets a response (`servicekit.outbox.changes`). A messag
 
 from collections.abc import Iterable
 
-CHANNEL = "changes"
 EVERYTHING = "*"  # Every response belongs to this group.
 
 

@@ -10,18 +10,19 @@ from typing import Any
 from redis import Redis, RedisError, ResponseError
 
 from servicekit.runtime.valkey import client_for
+from servicekit.runtime.valkey_names import SERVICE_KEY
 
 TIMEOUT_SECONDS = 1.0
 # Flags of scripts, such as allow-oom, exist since Redis 7.0. Every Valkey passes, because it reports the version 7.2.
 REDIS_MAJOR_MIN = 7
-_KEY = "servicekit:service-key"  # Any key that the services use would do.
 # One command of each kind that the services use, to check the ACLs. They never run, so the arguments only have to be well-formed.
+# KEY stands for any key that the services use.
 _NEEDED = (
     *("INFO", "MULTI", "TIME", "SCAN 0", "EVALSHA 0 0", "SCRIPT LOAD 0"),
-    *(f"{command} {_KEY}" for command in ("GET", "UNLINK", "WATCH", "HGETALL", "SUBSCRIBE")),
-    *(f"{command} {_KEY} 0" for command in ("SET", "PUBLISH", "BLPOP")),
-    *(f"{command} {_KEY} 1 1" for command in ("HSET", "ZADD")),
-    *(f"RENAME {_KEY} {_KEY}", f"XADD {_KEY} * 1 1"),
+    *(f"{command} KEY" for command in ("GET", "UNLINK", "WATCH", "HGETALL", "SUBSCRIBE")),
+    *(f"{command} KEY 0" for command in ("SET", "PUBLISH", "BLPOP")),
+    *(f"{command} KEY 1 1" for command in ("HSET", "ZADD")),
+    *("RENAME KEY KEY", "XADD KEY * 1 1"),
 )
 # Returns the commands in ARGV that the user may not run, without running them. `pcall` catches a renamed or disabled command.
 _REFUSED = """#!lua flags=no-writes
@@ -69,9 +70,10 @@ def examine(client: Redis) -> tuple[list[str], list[str]]:
         return faults, []
     if info.get("role", "master") != "master":
         faults.append("VALKEY_URL names a replica; name the primary, or its Sentinels with redis+sentinel://")
+    needed = [line.replace("KEY", SERVICE_KEY) for line in _NEEDED]
     try:
         # Only a purge (the erasing of deleted data from all files) needs the two BG commands, so they cause just a warning.
-        refused: Any = client.eval(_REFUSED, 0, *_NEEDED, "BGSAVE", "BGREWRITEAOF")
+        refused: Any = client.eval(_REFUSED, 0, *needed, "BGSAVE", "BGREWRITEAOF")
     except ResponseError as error:
         return [*faults, f"Valkey refuses Lua scripts; allow EVAL ({error})"], []
     names = [name.decode() for name in refused]

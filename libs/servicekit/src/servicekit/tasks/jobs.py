@@ -37,6 +37,7 @@ from servicekit.runtime.processes import Component, access_to, bound
 from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_options
 from servicekit.runtime.valkey import client_for
 from servicekit.runtime.valkey_errors import is_outage
+from servicekit.runtime.valkey_names import SCHEDULER_LEASE
 from servicekit.tasks import queues
 from servicekit.tasks.queues import queue
 
@@ -249,9 +250,10 @@ class _Scheduler(Scheduler):  # type: ignore[misc]
 
 def _hold_lease(job: str, holder: str, seconds: int) -> bool:
     """Return whether this replica sends the job. The lease lasts one interval, so another takes over if a run is missed."""
+    key = SCHEDULER_LEASE.format(service=settings.SERVICE, job=job)
     try:
         with client_for(settings.VALKEY_URL, VALKEY_TIMEOUT_SECONDS) as valkey:
-            return bool(valkey.eval(_HOLD_LEASE, 1, f"{settings.SERVICE}:scheduler:{job}", holder, str(math.ceil(seconds))))
+            return bool(valkey.eval(_HOLD_LEASE, 1, key, holder, str(math.ceil(seconds))))
     except RedisError as error:
         if is_outage(error):
             log.warning("sending %s without the scheduler's lease: %s", job, error)

@@ -230,10 +230,8 @@ def test_circuit_breakers_skip_valkey_for_two_seconds_after_an_error(clock: Cloc
     """
     waker, notes = waking._Waker(), changes.Changes()
     # The commands of `notes` get an error, then "no such key", then "the key exists", and then a successful note.
-    valkey.publish.side_effect, valkey.execute_command.side_effect = (
-        [exceptions.ConnectionError, 1],
-        [exceptions.ConnectionError, 0, 1, True],
-    )
+    valkey.publish.side_effect = [exceptions.TimeoutError, 1]
+    valkey.execute_command.side_effect = [exceptions.TimeoutError, 0, 1, True]
     for seconds, is_quiet, calls in ((0, False, 1), (1.5, False, 1), (0.5, True, 2)):
         clock.now += seconds
         waker.wake()

@@ -16,12 +16,12 @@ from servicekit.runtime.change_feed import EVERYTHING
 from servicekit.runtime.valkey_async import raise_if_cancelled
 
 from board_web.caching.store import Store, store
+from board_web.valkey_names import CACHE_MARKER
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.5  # While a probe's reply is later than this, requests bypass the cache.
 RECONNECT_SECONDS = 5.0  # Without a reply for this long, the connection counts as lost.
 UPKEEP_SECONDS = 5.0
-MARKER_KEY = "board_web:cache-marker"
 # The marker is a random value that stays until Valkey is emptied. Trying to set it also shows whether Valkey refuses writes, as
 # a full one does. ARGV[1] is new for each probe. The reply has the shape of PING's, so that redis-py passes it on as a message.
 _PROBE = """
@@ -114,7 +114,7 @@ class Follower:
         self._probe_id, self._reply = secrets.token_hex(8), loop.create_future()
         timers = loop.call_later(TIMEOUT_SECONDS, self.suspend), loop.call_later(RECONNECT_SECONDS, self._give_up)
         try:
-            await subscription.execute_command("EVAL", _PROBE, 1, MARKER_KEY, self._probe_id)
+            await subscription.execute_command("EVAL", _PROBE, 1, CACHE_MARKER, self._probe_id)
             raise_if_cancelled()
             return await self._reply
         finally:

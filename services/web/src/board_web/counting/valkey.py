@@ -17,6 +17,15 @@ from servicekit.outbox import idling
 from servicekit.runtime.valkey import client_for
 
 from board_web.counting import viewers
+from board_web.valkey_names import (
+    BATCH_VIEWERS,
+    FULL_BATCHES,
+    NEW_BATCH,
+    SEEN_BY_NETWORK,
+    SEEN_BY_READER,
+    TAKEN_BATCH,
+    VIEWS_CHANNEL,
+)
 
 TIMEOUT_SECONDS = 1.0
 SEEN_SECONDS = 600  # A reader who returns within this time is not counted again.
@@ -27,10 +36,11 @@ _NETWORK_VIEWS_MAX = _NETWORK_SECONDS // SEEN_SECONDS
 BATCH_ARTICLES = 500
 
 # A batch is a hash of post id -> views, plus the field `id`. A full batch moves to a list, as JSON. Its new viewers are in a
-# second hash, _NEW_VIEWERS plus the batch's id. The worker of an earlier release does not delete that one, so it expires.
-# KEYS: the reader's marker, _NEW, _FULL and, for a guest, the network's counter. ARGV: the marker's lifetime, the post id, an id
-# for a new batch, the batch size, the channel that wakes the worker, and the limit and the lifetime of the network's counter.
-# Then come _NEW_VIEWERS, that hash's lifetime, and the arguments of `add_viewer` if there is a viewer.
+# second hash, BATCH_VIEWERS. The worker of an earlier release does not delete that one, so it expires.
+# KEYS: the reader's marker, NEW_BATCH, FULL_BATCHES and, for a guest, the network's counter. ARGV: the marker's lifetime, the
+# post id, an id for a new batch, the batch size, the channel that wakes the worker, and the limit and the lifetime of the
+# network's counter. Then come BATCH_VIEWERS, whose placeholder the script fills, that hash's lifetime, and the arguments of
+# `add_viewer` if there is a viewer.
 _SEE = f"""{viewers.ADD_VIEWER}
 if KEYS[4] and tonumber(redis.call('GET', KEYS[4]) or 0) >= tonumber(ARGV[6]) then return end
 if not redis.call('SET', KEYS[1], '', 'NX', 'EX', ARGV[1]) then return end
@@ -43,13 +53,13 @@ if redis.call('HSETNX', KEYS[2], 'id', ARGV[3]) == 1 then redis.call('PUBLISH', 
 redis.call('HINCRBY', KEYS[2], ARGV[2], 1)
 local added = ARGV[10] and add_viewer(unpack(ARGV, 10)) or 0
 if added > 0 then
-  local new_viewers = ARGV[8] .. redis.call('HGET', KEYS[2], 'id')
+  local new_viewers = string.gsub(ARGV[8], '{{batch_id}}', redis.call('HGET', KEYS[2], 'id'))
   redis.call('HINCRBY', new_viewers, ARGV[2], added)
   redis.call('EXPIRE', new_viewers, ARGV[9])
 end
 """
-# Unless _BATCH exists, moves the oldest full batch there, or else _NEW. Returns _BATCH.
-# KEYS: _NEW, _BATCH, _FULL. ARGV: an id, used only if the batch has none because an earlier release has left it.
+# Unless TAKEN_BATCH exists, moves the oldest full batch there, or else NEW_BATCH. Returns TAKEN_BATCH.
+# KEYS: NEW_BATCH, TAKEN_BATCH, FULL_BATCHES. ARGV: an id, used only if the batch has none because an earlier release has left it.
 _TAKE = """
 if redis.call('EXISTS', KEYS[2]) == 0 then
   local full = redis.call('LPOP', KEYS[3])
@@ -68,10 +78,6 @@ return redis.call('HGETALL', KEYS[2])
 _DROP = """
 if redis.call('HGET', KEYS[1], 'id') == ARGV[1] then redis.call('DEL', KEYS[1], KEYS[2]) end
 """
-# The keys of the batch that is being filled, the list of full batches, and the batch that is being written.
-_NEW, _FULL, _BATCH = "board_web:views:new", "board_web:views:full", "board_web:views:batch"
-_NEW_VIEWERS = "board_web:views:viewers:"
-UPDATES_CHANNEL = "board_web:news"  # The pub/sub channel that sends new totals to the pages that are open in browsers.
 
 
 @dataclass(frozen=True)
@@ -92,23 +98,23 @@ def see(client: Redis, article_id: int, reader: str, network: str | None = None,
 
     `viewer` is a hash of the person in hexadecimal, or None for the post's author. They count as a viewer if they are new.
     """
-    keys = [f"board_web:seen:{article_id}:{reader}", _NEW, _FULL]
+    keys = [SEEN_BY_READER.format(article_id=article_id, reader=reader), NEW_BATCH, FULL_BATCHES]
     if network is not None:
-        keys.append(f"board_web:seen:{article_id}:network:{network}")
+        keys.append(SEEN_BY_NETWORK.format(article_id=article_id, network=network))
     arguments = (SEEN_SECONDS, article_id, uuid.uuid4(), BATCH_ARTICLES, idling.channel(), _NETWORK_VIEWS_MAX, _NETWORK_SECONDS)
-    of_viewers = (_NEW_VIEWERS, int(viewers.COUNTED_FOR.total_seconds()), *viewers.arguments(article_id, viewer))
+    of_viewers = (BATCH_VIEWERS, int(viewers.COUNTED_FOR.total_seconds()), *viewers.arguments(article_id, viewer))
     client.eval(_SEE, len(keys), *keys, *map(str, arguments + of_viewers))
 
 
 def take(client: Redis) -> Batch | None:
     """Return the batch that was taken earlier and not dropped, or else the next one. Return None if there are no views."""
-    response = client.eval(_TAKE, 3, _NEW, _BATCH, _FULL, str(uuid.uuid4()))
+    response = client.eval(_TAKE, 3, NEW_BATCH, TAKEN_BATCH, FULL_BATCHES, str(uuid.uuid4()))
     assert isinstance(response, list)
     fields = dict(zip(response[::2], response[1::2], strict=True))  # HGETALL alternates fields and values.
     if not fields:
         return None
     batch_id = uuid.UUID(fields.pop("id"))
-    new_viewers = client.hgetall(f"{_NEW_VIEWERS}{batch_id}")  # Nothing is added to a batch once it is taken.
+    new_viewers = client.hgetall(BATCH_VIEWERS.format(batch_id=batch_id))  # Nothing is added to a batch once it is taken.
     assert isinstance(new_viewers, dict)
     return Batch(batch_id, _counts(fields), _counts(new_viewers))
 
@@ -119,12 +125,12 @@ def _counts(fields: Mapping[Any, Any]) -> dict[int, int]:
 
 def drop(client: Redis, batch: Batch) -> None:
     """Delete a batch that has been written to the database."""
-    client.eval(_DROP, 2, _BATCH, f"{_NEW_VIEWERS}{batch.id}", str(batch.id))
+    client.eval(_DROP, 2, TAKEN_BATCH, BATCH_VIEWERS.format(batch_id=batch.id), str(batch.id))
 
 
 def publish_counts(client: Redis, sums: Mapping[int, int]) -> None:
     """Publish `sums`, the new total of each post by its id, to the pages that are open in browsers."""
     pipe = client.pipeline(transaction=False)
     for article_id, count in sums.items():
-        pipe.publish(UPDATES_CHANNEL, json.dumps({"id": str(article_id), "view_count": count}))
+        pipe.publish(VIEWS_CHANNEL, json.dumps({"id": str(article_id), "view_count": count}))
     pipe.execute()

@@ -10,11 +10,12 @@ from datetime import UTC, datetime, timedelta
 from django.conf import settings
 from servicekit.ids import made_at
 
+from board_web.valkey_names import POST_VIEWERS, VIEWED_POSTS
+
 COUNTED_FOR = timedelta(days=30)  # The longest period of the popular posts.
 EXACT_MAX = 512  # Up to this size, Valkey stores a set of integers in 8 bytes for each.
 # If more posts than this have viewers, the oldest are forgotten and get no further ones.
 POSTS_MAX, LOW_MEMORY_POSTS_MAX = 10_000, 1000
-_POSTS = "board_web:viewed-posts"  # A sorted set of the keys that hold a post's viewers, with the post's time as the score.
 
 # Defines `add_viewer`, which returns by how much the number of viewers has grown. Its parameters are those of `arguments`.
 ADD_VIEWER = """
@@ -55,4 +56,4 @@ def arguments(article_id: int, viewer: str | None) -> list[str | int]:
     number = int(viewer[:15], 16)  # These 60 bits fit into a set of integers.
     posted_at, lifetime = int(made_at(article_id).timestamp()), int(COUNTED_FOR.total_seconds())
     posts_max = LOW_MEMORY_POSTS_MAX if settings.LOW_MEMORY else POSTS_MAX
-    return [_POSTS, f"board_web:viewers:{article_id}", number, posted_at, seconds, lifetime, EXACT_MAX, posts_max]
+    return [VIEWED_POSTS, POST_VIEWERS.format(article_id=article_id), number, posted_at, seconds, lifetime, EXACT_MAX, posts_max]

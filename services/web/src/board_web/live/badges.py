@@ -9,6 +9,7 @@ import logging
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
+from board_rules.valkey_names import UNREAD_THREADS, UNSEEN_COUNTS
 from django.conf import settings
 from django.contrib.auth import get_user
 from django.contrib.sessions.backends.db import SessionStore
@@ -23,10 +24,8 @@ if TYPE_CHECKING:
     from board_web.accounts.models import User
 
 log = logging.getLogger(__name__)
-# The hash of member id to count, and the channel whose messages are "MEMBER COUNT" (`notification.badges`).
-COUNTS = CHANNEL = "notification:unseen"
-# The hash and channel for each member's Bloom filter of posts with unread notifications: an integer, with bit `post id % 509`.
-THREADS, FILTER_BITS = "notification:threads", 509
+# A member's Bloom filter of the posts with unread notifications is an integer, with bit `post id % 509`.
+FILTER_BITS = 509
 SESSION_SECONDS = LOAD_SECONDS = 3.0  # Timeouts for reading a session, and for loading from Valkey.
 _threads = ThreadPoolExecutor(1, thread_name_prefix="sessions of streams")
 
@@ -38,7 +37,7 @@ class NotKnown(Exception):
 class Badges:
     """Mirrors a Valkey hash of member id to integer. `live.feed` writes it and all threads read it, even while Valkey is down."""
 
-    def __init__(self, key: str = COUNTS) -> None:
+    def __init__(self, key: str = UNSEEN_COUNTS) -> None:
         self._key = key
         self._counts: dict[int, int] = {}
 
@@ -63,7 +62,7 @@ class Badges:
         return member_id
 
 
-badges, unread_threads = Badges(), Badges(THREADS)  # In `unread_threads`, each integer is a Bloom filter, not a count.
+badges, unread_threads = Badges(), Badges(UNREAD_THREADS)  # In `unread_threads`, each integer is a Bloom filter, not a count.
 
 
 def may_have_unread(member_id: int, article_id: int) -> bool:

@@ -17,6 +17,7 @@ from contextlib import contextmanager
 from itertools import islice
 from typing import Any, Protocol
 
+from board_rules.valkey_names import UNREAD_THREADS, UNSEEN_COUNTS
 from django.conf import settings
 from redis.asyncio.client import PubSub
 from redis.exceptions import RedisError, ResponseError
@@ -24,19 +25,17 @@ from servicekit.runtime import change_feed
 from servicekit.runtime.valkey import SENTINEL_SCHEMES
 from servicekit.runtime.valkey_async import check_subscription, client_for, raise_if_cancelled
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
+from servicekit.runtime.valkey_names import CHANGES_CHANNEL, PROJECTION_CHANNEL
 
-from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
-from board_web.live.badges import CHANNEL as BADGE_CHANNEL
-from board_web.live.badges import THREADS, badges, unread_threads
+from board_web.live.badges import badges, unread_threads
 from board_web.live.changes import Changes
 from board_web.live.event_history import history
+from board_web.valkey_names import CLUSTER_CHANNEL, VIEWS_CHANNEL
 
 log = logging.getLogger(__name__)
 SILENCE_SECONDS = 5.0  # How long Valkey may take to accept a connection or a command.
 _PRIMARY_CHECK_SECONDS = 0.5
-# The worker's channel for the state of the Kafka cluster (`board_web.console.snapshot_store`).
-CLUSTER_CHANNEL = "board_web:cluster"
-_POSTS_CHANNEL = "read_view:news"
+_POSTS_CHANNEL = PROJECTION_CHANNEL.format(projection="read_view")
 _REBUILT = change_feed.of_rebuild("read_view")
 CHANNELS = (_POSTS_CHANNEL, VIEWS_CHANNEL, CLUSTER_CHANNEL)  # Changes to posts, view counts, and the brokers' state.
 # The pause between two messages grows with the viewers, since each costs a write, from SHORTEST_SECONDS up to INTERVAL_SECONDS.
@@ -137,7 +136,7 @@ class Feed:
                     client.pubsub() as subscription,
                     asyncio.TaskGroup() as tasks,  # The failure of any task ends the subscription.
                 ):
-                    await subscription.subscribe(change_feed.CHANNEL, BADGE_CHANNEL, THREADS, *CHANNELS)
+                    await subscription.subscribe(CHANGES_CHANNEL, UNSEEN_COUNTS, UNREAD_THREADS, *CHANNELS)
                     if settings.VALKEY_URL.startswith(SENTINEL_SCHEMES):
                         tasks.create_task(_watch_primary(subscription))
                     await self._follow(subscription, tasks)
@@ -180,11 +179,11 @@ class Feed:
                     self._probing = tasks.create_task(self._cache.run(subscription))
 
     def _on_message(self, channel: str, data: bytes) -> None:
-        if channel == change_feed.CHANNEL:
+        if channel == CHANGES_CHANNEL:
             self._on_groups(change_feed.decode(data))
-        elif channel == THREADS:
+        elif channel == UNREAD_THREADS:
             unread_threads.apply(data)  # Which posts a member has unread notifications about.
-        elif channel == BADGE_CHANNEL:
+        elif channel == UNSEEN_COUNTS:
             self._on_badge(data)
         else:
             self._on_update(data)

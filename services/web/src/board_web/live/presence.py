@@ -10,10 +10,9 @@ from servicekit.runtime.valkey_async import client_for
 from servicekit.runtime.valkey_errors import log_unless_outage
 
 from board_web.live.feed import Feed
+from board_web.valkey_names import PAGES_OPEN
 
 log = logging.getLogger(__name__)
-# This key exists while any web process has a viewer, and a little longer.
-KEY = "board_web:pages-open"
 RENEW_SECONDS, TTL_SECONDS = 5, 15
 
 
@@ -29,7 +28,7 @@ class Presence:
             while True:
                 await self._feed.has_viewers.wait()
                 try:
-                    await client.set(KEY, "", ex=TTL_SECONDS)
+                    await client.set(PAGES_OPEN, "", ex=TTL_SECONDS)
                     await client.publish(idling.channel(), "")  # Keeps the worker awake.
                 except RedisError as error:  # The feed already logs that Valkey is down.
                     log_unless_outage(log, "Valkey has refused the note that pages are open", error)

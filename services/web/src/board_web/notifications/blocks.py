@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from board_rules.blocks import CHANGES_CHANNEL
+from board_rules.valkey_names import BLOCK_CHANGES_CHANNEL
 from django.db import Error, connection, transaction
 from servicekit.db.long_lists import long_list
 from servicekit.outbox.waking import WakeupListener
@@ -76,7 +76,7 @@ def send_all() -> bool:
 
 def _keep_collecting() -> None:
     """Collect the changes of programs after the start and after each wake-up. Failures are retried with exponential backoff."""
-    listener = WakeupListener(CHANGES_CHANNEL)
+    listener = WakeupListener(BLOCK_CHANGES_CHANNEL)
     wait_seconds = RETRY_SECONDS
     while True:
         if listener.wait(wait_seconds):

@@ -19,12 +19,12 @@ from django.utils.translation import gettext as _
 from redis import RedisError
 from servicekit.runtime.valkey import client_for
 from servicekit.runtime.valkey_errors import log_unless_outage
+from servicekit.runtime.valkey_names import UPKEEP_NOTE
 
 from board_web.deployment import board_command
 from board_web.staff.health_findings import Finding, State
 
 log = logging.getLogger(__name__)
-KEY_PREFIX = "board:note:"
 TIMEOUT_SECONDS = 1.0
 BACKUP_AGE_MAX_SECONDS = 2 * 24 * 3600  # Two days allow a nightly backup to fail once. The message mentions this duration.
 FREE_SHARE_MIN, FREE_BYTES_MIN = 0.1, 5 << 30  # A disk is nearly full when the free space is below both 10 % and 5 GiB.
@@ -35,7 +35,7 @@ def _read(name: str, *fields: str) -> list[Any] | None:
     try:
         if settings.HELM_RELEASE:
             with client_for(settings.VALKEY_URL, TIMEOUT_SECONDS) as client:
-                content: Any = client.get(KEY_PREFIX + name)
+                content: Any = client.get(UPKEEP_NOTE.format(name=name))
         else:
             content = Path(settings.DATA_DIRECTORY, "notes", f"{name}.json").read_bytes() if settings.DATA_DIRECTORY else None
         note = json.loads(content)

@@ -17,14 +17,12 @@ from redis.client import Pipeline
 from tinykraft_cluster.evidence_json import evidence_from_json
 from tinykraft_cluster.samples import GroupSample, Sample
 
-PREFIX = "board_web:offsets:1:"  # The number is the version of the format.
+from board_web.valkey_names import EVIDENCE, FORMER_EVIDENCE, OFFSET_MARKERS, OFFSET_SAMPLES
+
 DAY_SECONDS = 24 * 3600
 # The limit for each resolution. A cluster with very many partitions therefore has a shorter history.
 BYTES_MAX = 800_000
 MARKERS_BYTES_MAX = 200_000
-_MARKERS = f"{PREFIX}markers"
-# Release 1.3.0 cannot read newer evidence, and may run during a rolling upgrade or after a rollback. So its key is only read.
-_EVIDENCE, _FORMER_EVIDENCE = f"{PREFIX}evidence-2", f"{PREFIX}evidence"
 
 
 @dataclass(frozen=True)
@@ -36,7 +34,7 @@ class Resolution:
 
     @property
     def key(self) -> str:
-        return f"{PREFIX}every-{self.step_seconds}"
+        return OFFSET_SAMPLES.format(seconds=self.step_seconds)
 
 
 RESOLUTIONS = (Resolution(1, 600), Resolution(10, 3600), Resolution(120, DAY_SECONDS))
@@ -76,14 +74,14 @@ def add_evidence(client: Redis, sample: Sample) -> None:
     bytes_max = max(BYTES_MAX, 3 * len(data))
     kept_seconds = RESOLUTIONS[0].kept_seconds
     with client.pipeline(transaction=False) as pipe:
-        _append(pipe, _EVIDENCE, sample.at_ms, data, kept_seconds=kept_seconds, bytes_max=bytes_max)
-        pipe.zremrangebyscore(_FORMER_EVIDENCE, "-inf", f"({sample.at_ms - kept_seconds * 1000}")
+        _append(pipe, EVIDENCE, sample.at_ms, data, kept_seconds=kept_seconds, bytes_max=bytes_max)
+        pipe.zremrangebyscore(FORMER_EVIDENCE, "-inf", f"({sample.at_ms - kept_seconds * 1000}")
         pipe.execute()
 
 
 def latest_evidence(client: Redis, from_ms: int, until_ms: int) -> Sample | None:
     """Return the last evidence of this time, in a sample without groups."""
-    for key in (_EVIDENCE, _FORMER_EVIDENCE):
+    for key in (EVIDENCE, FORMER_EVIDENCE):
         entries: Any = client.zrevrangebyscore(key, until_ms, from_ms, start=0, num=1)
         if entries:
             return _decode_evidence(entries[0])
@@ -100,7 +98,7 @@ def add_markers(client: Redis, markers: Iterable[Marker]) -> None:
     with client.pipeline(transaction=False) as pipe:
         for marker in markers:
             data = json.dumps(asdict(marker)).encode()
-            _append(pipe, _MARKERS, marker.at_ms, data, kept_seconds=DAY_SECONDS, bytes_max=MARKERS_BYTES_MAX)
+            _append(pipe, OFFSET_MARKERS, marker.at_ms, data, kept_seconds=DAY_SECONDS, bytes_max=MARKERS_BYTES_MAX)
         pipe.execute()
 
 
@@ -123,7 +121,7 @@ def samples(
 
 def markers(client: Redis, from_ms: int, until_ms: int) -> list[Marker]:
     """Return the markers of this time, from old to new."""
-    entries: Any = client.zrangebyscore(_MARKERS, from_ms, until_ms)
+    entries: Any = client.zrangebyscore(OFFSET_MARKERS, from_ms, until_ms)
     return [Marker(**json.loads(data)) for data in entries]
 
 
