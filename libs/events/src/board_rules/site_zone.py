@@ -7,8 +7,10 @@ from django.conf import settings
 from redis import Redis, RedisError
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.valkey import client_for
+from servicekit.runtime.valkey_errors import raise_unless_outage
 
-KEY = "board_web:time-zone"
+from board_rules.valkey_names import TIME_ZONE
+
 TIMEOUT_SECONDS = 1.0
 
 
@@ -18,10 +20,10 @@ def _client(url: str) -> Redis:
 
 
 def announce(name: str) -> None:
-    """Store the zone's name. Raises RedisError in an outage."""
+    """Store the zone's name. Raises RedisError if that fails."""
     client = _client(settings.VALKEY_URL)
-    if client.get(KEY) != name:  # Valkey would append even an unchanged value to its append-only file.
-        client.set(KEY, name)
+    if client.get(TIME_ZONE) != name:  # Valkey would append even an unchanged value to its append-only file.
+        client.set(TIME_ZONE, name)
 
 
 class Announced:
@@ -32,8 +34,9 @@ class Announced:
     def read(self) -> ZoneInfo | None:
         """Return the zone, or None if web has not announced one yet. Raises Unavailable in an outage."""
         try:
-            name = _client(settings.VALKEY_URL).get(KEY)
+            name = _client(settings.VALKEY_URL).get(TIME_ZONE)
         except RedisError as error:
+            raise_unless_outage(error)
             raise Unavailable(f"valkey: {error}") from error
         if isinstance(name, str):
             self.zone = ZoneInfo(name)

@@ -14,14 +14,15 @@ from collections.abc import Mapping
 
 from board_rules.reading.lease import lease
 from board_rules.reading.policy import MEMBERS
-from django.db import Error, InterfaceError, OperationalError, connection
+from django.db import Error, connection
 from redis import RedisError
 from servicekit.consuming.positions import Partition, Progress
 from servicekit.db.pruning import Pruning
 from servicekit.inbox.positions import progressed
 from servicekit.projections.reads import now_ms
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime.valkey_errors import is_outage, raise_unless_outage
+from servicekit.runtime.outages import is_permanent, log_failure
+from servicekit.runtime.valkey_errors import raise_unless_outage
 
 from notification import badges
 from notification._freshness import store_ends
@@ -115,10 +116,8 @@ class BadgeUpdater:
             badges.publish_counts(self._ids_to_compare[: badges.BATCH])
             del self._ids_to_compare[: badges.BATCH]
         except (RedisError, Error, Unavailable) as error:  # Unavailable comes from the source of the reading policy.
-            if not (is_outage(error) or isinstance(error, OperationalError | InterfaceError | Unavailable)):
-                log.exception("the update of the badges has failed")
-            elif self._last_error is None:
-                log.warning("badges are not updated: %s", error)
+            if self._last_error is None or is_permanent(error):
+                log_failure(log, error, "badges are not updated")
             self._last_error = str(error)
             self._heartbeat_at = self._compared_at = -math.inf  # Updates may be lost, so the next round compares all badges.
             connection.close()

@@ -15,8 +15,9 @@ from django.db import transaction
 from django.db.models import QuerySet
 from redis import Redis, RedisError
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.outages import log_failure
 from servicekit.runtime.valkey import client_for
-from servicekit.runtime.valkey_errors import is_outage, raise_unless_outage
+from servicekit.runtime.valkey_errors import raise_unless_outage
 
 from notification import selectors
 from notification.models import Notification
@@ -143,10 +144,7 @@ def try_to_publish_count(member_id: int) -> None:
     try:
         publish_counts([member_id])
     except (RedisError, Unavailable) as error:
-        if is_outage(error) or isinstance(error, Unavailable):
-            log.warning("a badge is not updated: %s", error)
-        else:
-            log.exception("Valkey has refused the update of a badge")
+        log_failure(log, error, "a badge is not updated")
 
 
 def report_state(worker: str, state: bytes, seconds: int) -> bool:

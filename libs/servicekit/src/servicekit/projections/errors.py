@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from redis.exceptions import DataError, LockError, RedisError
+from redis.exceptions import DataError, RedisError
 
 from servicekit.consuming.positions import DependencyDown, StoreBroken, StoreFull
 from servicekit.runtime.valkey_errors import is_out_of_memory, is_outage
@@ -19,6 +19,6 @@ def guarded() -> Iterator[None]:
     except RedisError as error:
         if is_out_of_memory(error):
             raise StoreFull from error
-        if is_outage(error) or isinstance(error, LockError):  # A rebuild's lock expires if Valkey or Kafka stalls.
+        if is_outage(error):
             raise DependencyDown(f"valkey: {error}") from error
         raise StoreBroken(f"valkey: {error}; remove the cause, rebuild the projection and restart the worker") from error

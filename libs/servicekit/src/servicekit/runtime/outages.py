@@ -2,6 +2,7 @@
 
 An exception's class is not enough. SQLite raises OperationalError also for a missing table, PostgreSQL also for a value that is
 too large for an index, and Kafka's client raises KafkaException for everything. So this module goes by the error code.
+`valkey_errors` does the same for Valkey, without Django.
 """
 
 import logging
@@ -14,7 +15,10 @@ from typing import TYPE_CHECKING
 
 from django.core.exceptions import ImproperlyConfigured
 from django.db import Error, InterfaceError, OperationalError
+from redis import RedisError
 from tinykraft_wire.client.retriable import RETRIABLE
+
+from servicekit.runtime import valkey_errors
 
 if TYPE_CHECKING:
     from confluent_kafka import KafkaError
@@ -84,11 +88,13 @@ def is_kafka_outage(error: "KafkaError") -> bool:
 
 
 def is_permanent(error: BaseException | None) -> bool:
-    """Return whether the error, or one that it was raised from, is a wrong setting, or of a database or Kafka and no outage."""
+    """Return whether the error, or one that it was raised from, is a wrong setting, or a store's and no outage."""
     if error is None:
         return False
     if isinstance(error, Error):
         return not is_database_outage(error)
+    if isinstance(error, RedisError):
+        return not valkey_errors.is_outage(error)
     kafka = sys.modules.get("confluent_kafka")  # Web processes save memory by not importing it.
     if kafka is not None and isinstance(error, kafka.KafkaException):
         return not (isinstance(error.args[0], kafka.KafkaError) and is_kafka_outage(error.args[0]))

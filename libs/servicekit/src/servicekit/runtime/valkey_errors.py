@@ -17,6 +17,7 @@ _OUTAGE_CLASSES = (
     exceptions.OutOfMemoryError,
     exceptions.ReadOnlyError,  # The server has become a replica.
     exceptions.MasterDownError,
+    exceptions.LockError,  # A lock has expired, because Valkey or its holder has stalled.
 )
 # redis-py has no class for the first four codes, and leaves them in the message. UNBLOCKED ends a blocking command at a failover.
 # The others have a class, except when Valkey refuses a transaction at EXEC.

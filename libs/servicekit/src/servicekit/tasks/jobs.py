@@ -33,10 +33,10 @@ from tinykraft_wire.client.failover import with_failover
 
 from servicekit.runtime import kafka_config
 from servicekit.runtime.health import HealthServer, Problems, check_valkey
+from servicekit.runtime.outages import log_failure
 from servicekit.runtime.processes import Component, access_to, bound
 from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_options
 from servicekit.runtime.valkey import client_for
-from servicekit.runtime.valkey_errors import is_outage
 from servicekit.runtime.valkey_names import SCHEDULER_LEASE
 from servicekit.tasks import queues
 from servicekit.tasks.queues import queue
@@ -255,10 +255,7 @@ def _hold_lease(job: str, holder: str, seconds: int) -> bool:
         with client_for(settings.VALKEY_URL, VALKEY_TIMEOUT_SECONDS) as valkey:
             return bool(valkey.eval(_HOLD_LEASE, 1, key, holder, str(math.ceil(seconds))))
     except RedisError as error:
-        if is_outage(error):
-            log.warning("sending %s without the scheduler's lease: %s", job, error)
-        else:
-            log.exception("Valkey has refused the scheduler's lease for %s", job)
+        log_failure(log, error, "sending %s without the scheduler's lease", job)
         return True  # A job that runs twice is harmless, unlike one that never runs.
 
 

@@ -19,7 +19,7 @@ from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest import revocations
 from servicekit.rest.identity import CLOCK_SKEW
 from servicekit.runtime import change_feed
-from servicekit.runtime.outages import log_failure
+from servicekit.runtime.outages import is_permanent, log_failure
 from servicekit.runtime.periodic import Periodic
 
 from board_web.accounts.models import Revocation, User
@@ -64,7 +64,7 @@ def load_if_unknown() -> None:
         if revocations.known.is_in_doubt:
             announce()
     except RedisError as error:
-        log.warning("failed to store the revoked tokens in Valkey, which the worker will do: %s", error)
+        log_failure(log, error, "failed to store the revoked tokens in Valkey, which the worker will do")
     except (DatabaseError, InterfaceError) as error:
         log_failure(log, error, "failed to read the revoked tokens from the database too")
     finally:
@@ -79,7 +79,7 @@ def _announce_at_once() -> None:
     try:
         announce()
     except RedisError as error:
-        log.warning("revoked tokens stay valid until Valkey is back: %s", error)
+        log_failure(log, error, "revoked tokens stay valid until Valkey is back")
 
 
 class Announcer(Periodic):
@@ -99,8 +99,8 @@ class Announcer(Periodic):
             announce()
         except (DatabaseError, InterfaceError, RedisError) as error:
             connection.close()
-            if self._warning is None:
-                log.warning("failed to announce the revoked tokens, will retry: %s", error)
+            if self._warning is None or is_permanent(error):
+                log_failure(log, error, "failed to announce the revoked tokens, will retry")
             self._warning = f"the services do not learn of revoked tokens: {error}"
         else:
             self._warning = None

@@ -9,11 +9,11 @@ import threading
 import time
 from datetime import timedelta
 
-from django.db import DatabaseError, IntegrityError, InterfaceError, OperationalError, close_old_connections, connection
+from django.db import DatabaseError, IntegrityError, InterfaceError, close_old_connections, connection
 from redis import RedisError
 from servicekit.outbox import idling
 from servicekit.outbox.publishing import now, publish, unit_of_work
-from servicekit.runtime.valkey_errors import is_outage
+from servicekit.runtime.outages import is_permanent, log_failure
 
 from board_web.counting import events, valkey, viewers
 from board_web.counting.models import CountedBatch, Views
@@ -42,10 +42,8 @@ class ViewCounter:
                     pass
                 self._problem = None
             except (RedisError, DatabaseError, InterfaceError) as error:
-                if not (is_outage(error) or isinstance(error, OperationalError | InterfaceError)):
-                    log.exception("storing a batch of views has failed")
-                elif self._problem is None:
-                    log.warning("views wait: %s", error)
+                if self._problem is None or is_permanent(error):
+                    log_failure(log, error, "views wait")
                 self._problem = str(error)
             close_old_connections()
             if not stop.wait(INTERVAL_SECONDS) and self._problem is None:
@@ -82,6 +80,8 @@ def write(batch: valkey.Batch) -> dict[int, int]:
                 views.save(update_fields=COUNTS)  # `bulk_update` takes longer to build its CASE expressions.
                 publish(events.viewed(views), time=counted_at)
     except IntegrityError:
+        if not CountedBatch.objects.filter(id=batch.id).exists():
+            raise
         log.info("another worker has written batch %s", batch.id)
         return {}
     return {views.article_id: views.view_count for views in changed}

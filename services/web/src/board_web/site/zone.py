@@ -3,6 +3,7 @@
 `settings.TIME_ZONE` has its name. Django's `get_current_timezone_name` would call a zone such as Etc/GMT+3 "-03".
 """
 
+import logging
 import zoneinfo
 from functools import cache
 
@@ -10,6 +11,9 @@ from board_rules import site_zone
 from django.conf import settings
 from django.utils import timezone
 from redis import RedisError
+from servicekit.runtime.valkey_errors import log_unless_outage
+
+log = logging.getLogger(__name__)
 
 
 @cache
@@ -28,9 +32,10 @@ def apply(stored: str) -> None:
 
 
 def announce() -> bool:
-    """Tell the other services the zone that `apply` has set. Return False if Valkey is down, which other parts report."""
+    """Tell the other services the zone that `apply` has set. Return False if that fails. Other parts report an outage."""
     try:
         site_zone.announce(settings.TIME_ZONE)
-    except RedisError:
+    except RedisError as error:
+        log_unless_outage(log, "Valkey has refused the time zone", error)
         return False
     return True
