@@ -2,8 +2,7 @@
 
 A key is "module:name" for a global name, "module:Class.name" for a method, or "module:function(name)" for a parameter.
 Also kept only for released programs: the defaults with which `commands` read their newer options, and the default of `--brokers`
-as a number (`deployment.broker_count`), the three `*_by_day` fields of `verify.log_view.LogArticle`, and the paths and ports as
-members of `Layout` (`deployment._former_members`).
+as a number (`deployment.broker_count`), and the paths and ports as members of `Layout` (`deployment._former_members`).
 """
 
 ALIASES = {

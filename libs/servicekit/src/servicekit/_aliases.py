@@ -89,7 +89,6 @@ ALIASES = {
     "servicekit.rest.public_routes:expression": "servicekit.rest.route_syntax:expression",
     "servicekit.revocations:SILENCE_SECONDS": "servicekit.rest.revocations:REFRESH_SECONDS",
     "servicekit.sqlite_turns:turn": "servicekit.db.sqlite_lock:write_lock",
-    "servicekit.inbox.positions:MISTAKE": "servicekit.inbox.outages:MISTAKE",
     "servicekit.outbox.relay:BATCH_ROWS": "servicekit.outbox.sending.relay_rows:BATCH_ROWS",
     "servicekit.outbox.relay:CONNECTION_SECONDS": "servicekit.outbox.sending.relay_database:CONNECTION_SECONDS",
     "servicekit.outbox.relay:FAILING_SECONDS": "servicekit.outbox.sending.failing_topics:FAILING_SECONDS",

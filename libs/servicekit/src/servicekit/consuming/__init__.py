@@ -34,12 +34,13 @@ __all__ = [
     "RetryLater",
     "RetryPolicy",
     "Step",
+    "StoreBroken",
     "live_store",
 ]
 
 if TYPE_CHECKING:
     from servicekit.consuming.groups import ConsumerGroup
-    from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Positions, Projection, Step
+    from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Positions, Projection, Step, StoreBroken
     from servicekit.consuming.rebuild import Rebuild, RebuildFailed, Rebuilt
     from servicekit.consuming.retries import RetryLater, RetryPolicy
     from servicekit.consuming.runner import GroupConsumer
@@ -59,7 +60,7 @@ else:
     __getattr__ = lazy_exports(
         __name__,
         groups="ConsumerGroup",
-        positions="DependencyDown Partition PositionMoved Positions Projection Step",
+        positions="DependencyDown Partition PositionMoved Positions Projection Step StoreBroken",
         rebuild="Rebuild RebuildFailed Rebuilt",
         retries="RetryLater RetryPolicy",
         runner="GroupConsumer",
