@@ -386,6 +386,8 @@ class BoardServices:
             found = [article for article in found if article["writer_id"] == writer_of(asked)]
         if "ids" in asked.query:
             found = [article for article in found if article["id"] in asked.query["ids"].split(",")]
+        else:
+            found = [article for article in found if not article["is_emptied"] or self._shown(article)["comment_count"]]
         size = int(asked.query.get("page_size", 20))
         place = asked.query.get("cursor", "0").split("-")
         if not all(part.isdigit() for part in place):

@@ -152,3 +152,16 @@ def test_any_order_of_the_topics_and_any_repetition_give_the_same_lists(
     assert indexes == (set() if history.hidden else set(lists))
     [document] = store.documents(projection.ARTICLE, ["100"])
     assert projection.moderation(document)["locked"] == history.locked
+
+
+def test_an_emptied_article_is_listed_only_while_it_has_comments(post: History, feed: Feed) -> None:
+    emptied = post.update()
+    emptied.data["is_emptied"] = True
+    feed.deliver(post.comment(), emptied)
+    assert listed("1") == THERE
+    feed.deliver(post.uncomment())
+    assert listed("1") == GONE
+    assert get("")["items"] == Client().get("/v1/writers/5/articles").json()["items"] == []
+    assert get("/100")["is_emptied"] and ids(get("?ids=100")["items"]) == ["100"]
+    feed.deliver(post.comment())
+    assert listed("1") == THERE

@@ -191,6 +191,7 @@ def test_live_update_has_the_articles_counts_and_flags() -> None:
     assert projection.live_update(found) == {
         **projection.counts(found),  # With any added count. The released ones are required below.
         "is_deleted": False,
+        "is_listed": True,
         **{name: summary[name] for name in ("writer_id", "locked", "pinned", "moderation_version")},
         **{
             name: summary[name]

@@ -203,5 +203,6 @@ def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[
         Found(stored.id, projection.take_responses(stored.document, article, comments), writer, stored.event)
         for stored, (article, comments), writer in zip(read_result.found, listed, writers, strict=True)
     ]
+    articles = [article for article in articles if is_shown(article.document) and projection.is_listed(article.document)]
     items = list_items(with_texts(articles, OWNER)[0] if whole else articles, whole=whole)
     return [item for item in items if board_id in (None, item["board_id"])]

@@ -24,7 +24,7 @@ from read_view.documents import Content, Counter, Document, Moderation, Part, Pa
 
 # The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
 # when you change the parts or the indexes, or add a handler; a new text or attribute of articles raises the sum by itself.
-SHAPE = 12 + len(OPTIONAL_POST_TEXTS) + len(POST_ATTRIBUTES)
+SHAPE = 13 + len(OPTIONAL_POST_TEXTS) + len(POST_ATTRIBUTES)
 ARTICLE, USER = "article", "user"
 # The names of some parts of a `Document`.
 TEXT: Final = "text"
@@ -167,6 +167,12 @@ def is_deleted(document: Document) -> bool:
     return bool(document["content"].get("deleted"))
 
 
+def is_listed(document: Document) -> bool:
+    """Whether lists have the article. An emptied one stays only for its comments, so it is listed while it has visible ones."""
+    has_comments = document.get("comments", NO_COUNT)["count"] > 0
+    return not is_deleted(document) and (has_comments or not document["content"].get("is_emptied"))
+
+
 def ends_before(article: dict[str, Any]) -> bool:
     """Whether the comparison may stop at this article because older ones are not kept. This projection keeps all."""
     return False
@@ -175,13 +181,13 @@ def ends_before(article: dict[str, Any]) -> bool:
 def change(document: Document) -> Change:
     """Return the document with its score in each index (a sorted set in Valkey). The score None removes it from an index.
 
-    So a deleted or hidden article leaves all lists. An article of which only counts are known is in none yet. The ids of its
+    So an article leaves all lists unless it `is_listed`. One of which only counts are known is in none yet. The ids of its
     likers are erased with the article, and also when they are out of step with its count.
     """
     if not is_known(document):
         return Change(document, drops_entries=likers.are_out_of_step(document))
     content = document["content"]
-    scores = dict.fromkeys(SORTS) if is_deleted(document) else {sort: score(document, sort) for sort in SORTS}
+    scores = {sort: score(document, sort) for sort in SORTS} if is_listed(document) else dict.fromkeys(SORTS)
     lists = (f"board:{content['board_id']}", ALL_BOARDS)
     places = {index(list_name, sort): place for list_name in lists for sort, place in scores.items()}
     if WRITER in document:
@@ -220,6 +226,7 @@ def live_update(document: Document) -> dict[str, Any] | None:
         "writer_id": content.get("writer_id"),
         "version": content["version"],
         "is_deleted": is_deleted(document),
+        "is_listed": is_listed(document),
         **moderation(document),
         **counts(document),
     }

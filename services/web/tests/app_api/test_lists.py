@@ -156,7 +156,7 @@ def test_every_list_has_the_same_item(app: Client, join: Join, services: BoardSe
 
 def test_an_emptied_post_is_flagged_and_not_unread(app: Client, services: BoardServices) -> None:
     services.article(created_at=SOON)
-    services.article(created_at=SOON, title="[deleted]", content="", is_emptied=True)
+    services.comment(services.article(created_at=SOON, title="[deleted]", content="", is_emptied=True)["id"])
     items = app.get("/v1/home").json()["items"]
     assert [(item["is_emptied"], item["is_unread"]) for item in items] == [(True, False), (False, True)]
 

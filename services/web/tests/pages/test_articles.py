@@ -156,6 +156,32 @@ def test_a_post_is_only_emptied_while_its_comments_are_unknown(join: Join, servi
     assert services.now.articles[article["id"]]["content"] == ""
 
 
+def test_the_authors_own_lists_do_not_add_an_emptied_post_that_has_lost_its_comments(join: Join, services: BoardServices) -> None:
+    minji, article = join("minji"), services.article()
+    article["writer_id"] = minji.id
+    answer, link = services.comment(article["id"]), f'href="/a/{article["id"]}"'
+    minji.post(f"/a/{article['id']}/delete")
+    assert link in minji.get("/b/free").html
+    answer["deleted"] = True
+    assert [path for path in ("/b/free", "/u/minji") if link in minji.get(path).html] == []
+
+
+@pytest.mark.ci
+def test_no_page_shows_the_stored_title_of_an_emptied_post(join: Join, services: BoardServices) -> None:
+    minji = join("minji", language="en")
+    article = services.article(writer_id=minji.id)
+    services.comment(article["id"])
+    path = f"/a/{article['id']}"
+    minji.post(f"{path}/delete")
+    conflict = minji.post(f"{path}/edit", title="Rota", content="April", version=1)
+    assert "Post deleted by its author" in conflict.text and "April</textarea>" in conflict.html
+    pages = [conflict, *map(minji.get, (path, f"{path}/edit", f"{path}/delete", "/", "/feed.atom"))]
+    article["hidden_reason"] = "Off topic"
+    pages.append(minji.get("/u/minji"))
+    assert "Off topic" in pages[-1].text
+    assert [number for number, page in enumerate(pages) if "[deleted]" in page.html] == []
+
+
 def test_line_endings_are_normalized_and_indentation_is_kept(join: Join, services: BoardServices) -> None:
     """A browser sends CRLF, and leading spaces may be code."""
     join("minji").post("/b/free/new", board="free", title="코드", content="    if x:\r\n        y()")

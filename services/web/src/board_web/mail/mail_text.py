@@ -153,7 +153,7 @@ def _with_text(item: Notification, article: Article | None, comment: Comment | N
     if article is None:
         return item | {"title": "", "excerpt": ""}
     # A notification has no title if the reader has blocked the post's author, or that account is deleted. Keep it blank.
-    title = article["title"] if item["title"] else ""
+    title = article["title"] if item["title"] and not article.get("is_emptied") else ""
     if comment is not None:
         text = comment["content"]
     elif _is_whole_post(item):

@@ -12,6 +12,7 @@ from board_web.clients import board
 from board_web.clients.http import Refused
 from board_web.notifications import service
 from board_web.notifications.views import ROWS, needs_service
+from board_web.ui import people
 from board_web.ui.errors import staff_only
 from board_web.ui.responses import see_other
 
@@ -70,6 +71,7 @@ def announce(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if not user.is_staff:
         return staff_only(request)
     article, is_announced = board.article_source(article_id, user), service.is_announced(user, article_id)
+    people.add_names([article])  # An emptied post gets its translated title.
     context = {"article": article, "board": board.boards.by_id(article["board_id"]), "is_announced": is_announced}
     if request.method != "POST":
         return render(request, "notifications/announce.html", context)

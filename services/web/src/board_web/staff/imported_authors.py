@@ -22,6 +22,7 @@ from board_web.clients.http import Refused
 from board_web.importing import authors, claims, counts, erasing, giving, holds
 from board_web.importing.models import NAME_MAX, Author
 from board_web.personal.forms import DeleteForForm
+from board_web.ui import people
 from board_web.ui.notices import notice
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
@@ -84,6 +85,7 @@ def _newest_texts(author: Author) -> dict[str, Any]:
         comments = next(writings.comments(author.user))
     except (Refused, Unavailable):
         return {}  # The page says that the texts could not be counted, and an erasure needs no service.
+    people.add_names(posts)  # An emptied post gets its translated title.
     return {"posts": posts[:TEXTS_SHOWN], "comments": comments[:TEXTS_SHOWN]}
 
 

@@ -153,6 +153,7 @@ class OwnWrites:
         """Return the posts that this visitor changed and the list lacks, most recently changed first."""
         listed_ids = {item["id"] for item in items}
         rows = [write["row"] for write in reversed(self._writes.values()) if write.get("row")]
+        rows = [row for row in rows if not row.get("is_emptied")]  # Only read-view knows whether such a post is listed.
         missing = reader.scope().readable(row["id"] for row in rows if row["id"] not in listed_ids)  # Drops ids now off limits.
         return [row | {"comment_count": 0, "on_its_way": True} for row in rows if row["id"] in missing]
 

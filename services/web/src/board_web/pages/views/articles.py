@@ -161,7 +161,8 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         correction = correction_of(article, user)
     form_class = CorrectionForm if correction else EditForm
     if request.method != "POST":
-        form = form_class(initial=dict(article) | initial_of(article.get("poll")))
+        title = "" if article.get("is_emptied") else article["title"]
+        form = form_class(initial=dict(article) | {"title": title} | initial_of(article.get("poll")))
     else:
         form = form_class(request.POST)
         attach(request, user, form)
@@ -182,6 +183,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
                 return see_other(reverse("pages:article", args=[article_id]))  # The same form was sent twice.
             if newer_version is not None:
                 form = form_class(request.POST.dict() | {"version": newer_version["version"]})
+                people.add_names([newer_version])  # An emptied post gets its translated title.
             form.add_refusal(refusal)
     return composer.page("pages/edit.html", form, article_id=article_id, newer=newer_version, correction=correction)
 

@@ -253,7 +253,8 @@ def _verified(own: OwnWrites, items: list[Article], from_read_view: list[Article
     states = part_or_none(part(lambda: board.article_states(doubtful_ids))) if doubtful_ids else None
     if states is None:
         return items
-    current_posts = {post["id"]: post for post in states if board_id in (None, post["board_id"])}
+    with_text = [post for post in states if not post.get("is_emptied")]
+    current_posts = {post["id"]: post for post in with_text if board_id in (None, post["board_id"])}
     kept_items = [item for item in items if item["id"] in current_posts or item["id"] not in doubtful_ids]
     return [item | row_of(current_posts[item["id"]]) if item["id"] in current_posts else item for item in kept_items]
 
@@ -344,6 +345,7 @@ def show_person(request: HttpRequest, person: User, cursor: str | None, blocked:
     items = _with_own(own, items, None) if is_own_first_page and posts is not None else own.complete_items(items)
     hidden_posts = part_or_none(hidden_future) if hidden_future is not None else None
     hidden = {post["id"]: post for post in hidden_posts or []}
+    people.add_names(hidden.values())
     # Drop what the session has wrongly added: others' posts that this visitor moderated, and own posts that were hidden since.
     items = [item for item in items if item["writer_id"] == str(person.id) and item["id"] not in hidden]
     items = list_items.prepare(items, user_of(request), blocked)
