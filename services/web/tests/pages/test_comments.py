@@ -76,15 +76,14 @@ def test_comments_are_accepted_while_the_article_service_is_down(join: Join, ser
     assert minji.post(f"/a/{article['id']}/comments", form_at="/settings", content="댓글").status == 303
 
 
-def test_comment_resent_after_the_back_button_is_stored_once(join: Join, services: BoardServices) -> None:
-    """The browser shows the old text in a new form, which has another key."""
+def test_a_form_posts_each_of_its_texts_once_and_a_new_form_posts_them_again(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/a/{article['id']}"
-    keys = ["0b5f1f64-6d0c-4a4e-9d3b-0f2f4c0e7a11", "7c1ff7ac-5a0b-4d55-8f0e-0a4f4b1c2d33"]
-    sent = [minji.post(f"{path}/comments", form_at=path, content="같은 댓글", key=key).location for key in keys]
-    assert sent[0] == sent[1] and len(services.now.comments[article["id"]]) == 1
-    minji.post(f"{path}/comments", form_at=path, content="다른 댓글", key=keys[1])
-    assert len(services.now.comments[article["id"]]) == 2
+    first_key, second_key = (re.findall(r'name="key" value="([^"]+)"', minji.get(path).html)[0] for _ in range(2))
+    sent = [(first_key, "Thanks!"), (first_key, "Thanks!"), (second_key, "Thanks!"), (second_key, "Thanks again!")]
+    places = [minji.post(f"{path}/comments", form_at=path, content=text, key=key).location for key, text in sent]
+    assert [comment["content"] for comment in services.now.comments[article["id"]]] == ["Thanks!", "Thanks!", "Thanks again!"]
+    assert places[0] == places[1] and len(set(places)) == 3
 
 
 def follow(visitor: Any, url: str) -> str:

@@ -31,25 +31,32 @@ def sessions() -> str:
 
 def test_sessions_forget_what_was_written_before_the_purge(join: Callable[..., Visitor]) -> None:
     mina = join("mina")
-    post = mina.post("/b/free/new", board="free", key="a" * 32, title="010-5555-0123", content="text").location.partition("?")[0]
-    assert mina.post(f"{post}/comments", post, key="b" * 32, content="a comment").status == 303
+    assert mina.post("/b/free/new", board="free", key="a" * 32, title="010-5555-0123", content="text").status == 303
     purge(timedelta(minutes=1))
-    assert "010-5555-0123" in sessions() and "'comment'" in sessions()
+    assert "010-5555-0123" in sessions()
     purge()
-    assert "010-5555-0123" not in sessions() and "'comment'" not in sessions()
+    assert "010-5555-0123" not in sessions()
     assert mina.get("/settings").status == 200
+
+
+def test_sessions_forget_the_hash_of_a_comment_that_an_earlier_release_stored(join: Callable[..., Visitor]) -> None:
+    session = join("mina").client.session
+    session["comment"] = {"text": "its hash", "key": "b" * 32, "at": 0.0}
+    session.save()
+    assert "its hash" in sessions()
+    purge()
+    assert "its hash" not in sessions()
 
 
 def test_sessions_forget_what_was_written_before_the_clock_was_set_back(
     join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     mina = join("mina")
-    post = mina.post("/b/free/new", board="free", key="a" * 32, title="010-5555-0123", content="text").location.partition("?")[0]
-    assert mina.post(f"{post}/comments", post, key="b" * 32, content="a comment").status == 303
+    assert mina.post("/b/free/new", board="free", key="a" * 32, title="010-5555-0123", content="text").status == 303
     earlier = timezone.now() - timedelta(hours=1)
     monkeypatch.setattr(timezone, "now", lambda: earlier)
     purge()
-    assert "010-5555-0123" not in sessions() and "'comment'" not in sessions()
+    assert "010-5555-0123" not in sessions()
 
 
 def test_expired_sessions_and_those_of_an_earlier_key_lose_their_contents(database: Any) -> None:

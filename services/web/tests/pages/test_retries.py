@@ -32,5 +32,6 @@ def test_deleted_comment_returns_only_from_another_form(join: Callable[..., Visi
     thread = services.now.comments[article_id]
     thread[0]["deleted"] = True
     assert "it has been deleted" in send(key=KEY).text and len(thread) == 1
-    assert [send(key=uuid.uuid4()).status for _ in range(2)] == [303, 303]
+    new_key = uuid.uuid4()
+    assert [send(key=new_key).status for _ in range(2)] == [303, 303]
     assert [comment["deleted"] for comment in thread] == [True, False]

@@ -32,10 +32,9 @@ def forget_writes(began: datetime) -> None:
 
 
 def _without_writes_before(session: dict[str, Any], time: float) -> dict[str, Any]:
-    """Drop earlier writes, which hold titles, and the last comment's hash, from which a short text could be guessed."""
+    """Drop earlier writes, which hold titles."""
     kept, now = dict(session), timezone.now().timestamp()
     if own_writes.KEY in kept:  # A time in the future was written before the clock was set back.
         kept[own_writes.KEY] = {key: write for key, write in kept[own_writes.KEY].items() if time <= write["at"] <= now}
-    if own_writes.COMMENT in kept and not time <= kept[own_writes.COMMENT]["at"] <= now:
-        del kept[own_writes.COMMENT]
+    kept.pop("comment", None)  # Releases up to 1.4.0 stored the last comment's hash, from which a short text could be guessed.
     return kept

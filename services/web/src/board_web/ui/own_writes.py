@@ -90,10 +90,6 @@ class OwnWrites:
         self._session[COMMENT] = {"text": digest, "key": key, "at": time.time()}
         return key
 
-    def comment_edited(self) -> None:
-        """Forget the last comment, so that its former text may be posted again."""
-        self._session.pop(COMMENT, None)
-
     def _note(self, article_id: str, **fields: Any) -> None:
         earlier_write = self._writes.pop(article_id, {})
         self._writes[article_id] = earlier_write | fields | {"at": time.time()}

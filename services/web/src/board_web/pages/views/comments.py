@@ -6,7 +6,6 @@ for the first page). `board` is the client of the other services, and `Composer`
 
 import re
 from contextlib import suppress
-from functools import partial
 from http import HTTPStatus
 from itertools import dropwhile, takewhile
 
@@ -35,7 +34,6 @@ from board_web.pictures.attaching import attach, note_posted
 from board_web.ui import people
 from board_web.ui.errors import HIDDEN, is_about_the_post
 from board_web.ui.forms import ReasonForm
-from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import signed_in, user_of
 
@@ -143,7 +141,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if composer.may_publish:
         _require_article(article_id, user)
         try:
-            comment = _write_once(request, user, form, article_id, parent_id)
+            comment = board.comment_write(user, article_id=article_id, parent_id=parent_id, **form.cleaned_data)
         except (Refused, Unavailable) as error:
             if isinstance(error, Refused) and is_about_the_post(error):  # It is deleted, hidden or locked: show an error page.
                 raise
@@ -156,23 +154,6 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             note_posted(user, form)  # Marks the text's pictures as in use.
             return see_other(reverse("pages:comment", args=[comment["id"]]))
     return composer.page("pages/reply.html", form, parent_id=parent_id, article_id=article_id)
-
-
-def _write_once(request: HttpRequest, user: User, form: CommentForm, article_id: int, parent_id: str | None) -> Comment:
-    """Post the form's comment, unless it repeats the session's last one. Raises Refused or Unavailable."""
-    content, form_key = form.cleaned_data["content"], form.cleaned_data["key"]
-    send = partial(board.comment_write, user, article_id=article_id, parent_id=parent_id, content=content)
-    own_writes = OwnWrites(request.session)
-    values = [article_id, parent_id, content]
-    key = own_writes.comment_key(values, form_key)
-    try:
-        return send(key=key)
-    except Refused as refusal:
-        if key == form_key or not refusal.is_retry_of_deleted:
-            raise
-    # The last comment has been deleted, and this is another form, so the member has written the same words on purpose.
-    own_writes.comment_edited()  # Forgets the last comment's idempotency key.
-    return send(key=own_writes.comment_key(values, form_key))
 
 
 def _require_article(article_id: int, user: User) -> None:
@@ -228,7 +209,6 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
     if composer.may_publish and (correction is None or correction.copy_uploads(form)):
         try:
             board.comment_edit(user, comment_id, **form.cleaned_data)
-            OwnWrites(request.session).comment_edited()  # Forgets the last comment's idempotency key.
             note_posted(user, form)
             if correction:
                 correction.note_saved()
