@@ -129,19 +129,40 @@ def test_the_terms_of_the_most_varied_text_fit_into_the_index(index: Index) -> N
 AS_TYPED = [
     *(r"C:\Users\kim\_backup\*.txt", r"\\nas\#자료\[2026]", r"¯\_(ツ)_/¯ \(^o^)/", "*^^* 좋아요 *ㅅ* *_*", "(´∀`) 와 (´∀`)"),
     *(">>> 신청 <<<", "> _ <", "- 홍길동 -", "+ 추가", "- 3,000원", "[속보](종합)", "축하![속보](종합)", "`95년과 `96년"),
+    *("안녕~~ 또 봐~~", "3~5 or 7~9", "~~~ 공지 ~~~", "a | b", "snake_case_name __init__ -_- ^_^", "2*3*4 <b> a == b"),
 ]
 # Real Markdown, and its excerpt.
 FORMATTED = {
     r"\*별\* `a\*`": r"*별* a\*",
     "# 가\n> **나**\n- [다](a.kr) ![라](/pictures/1-2x3.jpg)": "가 “나” - 다 (a.kr) 라",
-    "~~8호~~ 방 9\n10명": "~~8호~~ 방 9 ¶ 10명",
+    "~~8호~~ 방 9\n10명": "8호 방 9 ¶ 10명",
+    "| day | who |\n|---|:-:|\n| Mon | a\\|b |\n\nx | y": "day · who Mon · a|b x | y",
+    "> # Rota\n> a | b\n> -|-\n> c | d": "“Rota a · b c · d”",
+    "Plan\n====\n* __one__ _two_\n\n---\n**very *much* so** <https://a.kr>": "Plan - one two very much so https://a.kr",
+    "```python\nx = ~~a~~ | b\n```\n```y```": "x = ~~a~~ | b y",
 }
 
 
 def test_excerpt_drops_markdown_syntax_but_keeps_literal_punctuation(index: Index) -> None:
     for content, shown in (dict(zip(AS_TYPED, AS_TYPED, strict=True)) | FORMATTED).items():
         article_id = index.write("제목", content).article_id
-        assert {hit["article_id"]: hit["excerpt"]["text"] for hit in index.ask("제목")["items"]}[article_id] == shown
+        hits = index.ask("제목", page_size=100)["items"]
+        assert {hit["article_id"]: hit["excerpt"]["text"] for hit in hits}[article_id] == shown
+
+
+@pytest.mark.parametrize(
+    ("content", "struck"),
+    [
+        ("bye~~ ~~**3~5** Seoul~~ or `~~x~~` ~~Busan~~", ["3~5 Seoul", "Busan"]),
+        (f"~~{'far ' * 100}Seoul{' off' * 100}~~", [f"{'far ' * 9}Seoul{' off' * 39}"]),
+        (f"> ~~{'far ' * 100}off~~\n\nSeoul", [f"{'far ' * 45}…"]),
+    ],
+    ids=["whole", "cut at both ends", "in a shortened quotation"],
+)
+def test_an_excerpt_says_what_is_struck_through(index: Index, content: str, struck: list[str]) -> None:
+    index.write("제목", content)
+    excerpt = index.ask("Seoul")["items"][0]["excerpt"]
+    assert [excerpt["text"][start:end] for start, end in excerpt["struck"]] == struck and marked(excerpt) == ["Seoul"]
 
 
 def test_an_excerpt_has_the_reply_unless_only_its_quotation_matches(index: Index) -> None:

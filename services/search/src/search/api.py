@@ -50,6 +50,10 @@ class MarkedOutput(serializers.Serializer[Any]):
         child=serializers.ListField(child=serializers.IntegerField(), min_length=2, max_length=2),
         help_text="The matches, as half-open ranges of code points, counted from 0.",
     )
+    struck = serializers.ListField(
+        child=serializers.ListField(child=serializers.IntegerField(), min_length=2, max_length=2),
+        help_text="What the writer has struck through, as such ranges. Show it so, or the text may say the opposite.",
+    )
 
 
 class EntryFields(serializers.Serializer[Any]):

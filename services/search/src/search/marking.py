@@ -23,10 +23,11 @@ Span = tuple[int, int]
 
 
 class Marked(NamedTuple):
-    """A text and its highlights. `marks` are half-open ranges of characters, sorted and without overlaps."""
+    """A text and its highlights. `marks` and `struck` are half-open ranges of characters, each sorted and without overlaps."""
 
     text: str
     marks: list[Span]
+    struck: Sequence[Span] = ()  # What the writer has struck through.
 
 
 class Marker:
@@ -42,7 +43,7 @@ class Marker:
     def whole(self, text: str) -> Marked:
         return Marked(text, _merged(self._find(text)))
 
-    def excerpt(self, text: str) -> Marked:
+    def excerpt(self, text: str, struck: Sequence[Span] = ()) -> Marked:
         """Return the earliest window of LENGTH_MAX characters that shows the most phrases, or the beginning if none match."""
         matches = self._find(text)
         starts = sorted(start for spans in matches for start, _ in spans[: STARTS_MAX // len(matches)])
@@ -60,9 +61,11 @@ class Marker:
         prefix, part, suffix = window(text, begin)  # Prefix and suffix mark the cuts with an ellipsis.
         end = begin + len(part)
         shift = len(prefix) - begin  # Turns an offset in the text into one in the excerpt.
-        shown_spans = [(start, stop) for start, stop in _merged(matches) if begin < stop and start < end]
-        marks = [(max(start, begin) + shift, min(stop, end) + shift) for start, stop in shown_spans]
-        return Marked(prefix + part + suffix, marks)
+
+        def in_excerpt(spans: Sequence[Span]) -> list[Span]:
+            return [(max(start, begin) + shift, min(stop, end) + shift) for start, stop in spans if begin < stop and start < end]
+
+        return Marked(prefix + part + suffix, in_excerpt(_merged(matches)), in_excerpt(struck))
 
     def _spans(self, phrase: Phrase, folded: str) -> Iterator[Span]:
         position = 0

@@ -147,14 +147,16 @@ def _excerpt(entry: Entry, marker: Marker) -> Marked:
     other_texts, content = [*map(text.composed, entry.optional_texts())], entry.content or ""
     poll = text.composed(" · ".join(entry.poll_lines()))
 
-    def excerpt_with(shown_content: str) -> Marked:
-        parts = [*other_texts, shown_content, poll]
-        return marker.excerpt(" ".join(filter(None, parts)))
+    def excerpt_with(*, shortens_quotations: bool) -> Marked:
+        shown_content, struck = markdown.to_excerpt_text(content, shortens_quotations=shortens_quotations)
+        shift = sum(len(other) + 1 for other in other_texts if other)
+        whole = " ".join(filter(None, [*other_texts, shown_content, poll]))
+        return marker.excerpt(whole, [(start + shift, stop + shift) for start, stop in struck])
 
-    excerpt = excerpt_with(markdown.to_excerpt_text(content, shortens_quotations=True))
+    excerpt = excerpt_with(shortens_quotations=True)
     if excerpt.marks or ">" not in content:  # `>` begins a quotation in Markdown.
         return excerpt
-    with_quotations = excerpt_with(markdown.to_excerpt_text(content))
+    with_quotations = excerpt_with(shortens_quotations=False)
     return with_quotations if with_quotations.marks else excerpt
 
 

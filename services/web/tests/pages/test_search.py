@@ -14,7 +14,7 @@ from board_web.accounts.selectors import user_by_name
 from board_web.personal.leaving import account_delete
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
-from page_visitor import Visitor
+from page_visitor import PASSWORD, Visitor
 
 Join = Callable[..., Visitor]
 
@@ -39,6 +39,22 @@ def test_results_are_escaped_highlighted_and_linked(guest: Visitor, services: Bo
     assert 'href="/a/11"' in page.html and 'href="/c/12"' in page.html and "결과 2개" in page.text  # 결과 2개 is "2 results".
     assert 'value="&quot;&gt;서울"' in page.html and 'value="free" selected' in page.html
     assert 'in=free&amp;after=1-5-2" rel="next"' in page.html
+
+
+def test_struck_text_is_shown_struck_through_also_where_it_matches(guest: Visitor, services: BoardServices) -> None:
+    found = hit(excerpt="not on Monday now", marks=[[7, 13]])
+    found["excerpt"]["struck"] = [[4, 13]]
+    services.found["items"] = [found]
+    assert "not <s>on </s><s><mark>Monday</mark></s> now" in guest.get("/search?q=monday").html
+    assert guest.client.get("/v1/lists/search?q=monday").json()["items"][0]["excerpt"]["struck"] == [[4, 13]]
+
+
+def test_a_former_name_finds_the_member_as_it_leads_to_their_page(guest: Visitor, join: Join, services: BoardServices) -> None:
+    writer = join("minji")
+    writer.post("/settings/name", name="mina", password=PASSWORD)
+    assert user_by_name("minji") is None
+    guest.get("/search?q=a&by=minji")
+    assert services.searched.pop()["writer_id"] == writer.id
 
 
 def test_filters_are_passed_on_by_id(guest: Visitor, join: Join, services: BoardServices) -> None:

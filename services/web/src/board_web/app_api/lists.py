@@ -19,7 +19,7 @@ from board_web.caching.guest_pages import LIST_GROUPS, share_with_guests
 from board_web.clients import board
 from board_web.clients.board import Json
 from board_web.clients.http import Refused
-from board_web.clients.schemas import Article, SearchHit, SearchPage
+from board_web.clients.schemas import Article, MarkedText, SearchHit, SearchPage
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages import home_output, list_items, rankings
 from board_web.pages.api import ReaderView
@@ -72,6 +72,10 @@ class FoundTextOutput(serializers.Serializer[Any]):
     marks = serializers.ListField(
         child=serializers.ListField(child=serializers.IntegerField(), min_length=2, max_length=2),
         help_text="The matches, as half-open ranges of code points, counted from 0.",
+    )
+    struck = serializers.ListField(
+        child=serializers.ListField(child=serializers.IntegerField(), min_length=2, max_length=2),
+        help_text="What the writer has struck through, as such ranges. Show it so, or the text may say the opposite.",
     )
 
 
@@ -151,7 +155,11 @@ def _found(hit: SearchHit, article: Json | None) -> Json:
         "writer_picture": picture_path(hit["writer_id"], hit["picture_hash"]),
         "writer_is_staff": hit["by_staff"],
         "created_at": hit["created_at"],
-        "title": {"text": hit["title"]["text"], "marks": hit["title"]["marks"]},
-        "excerpt": {"text": hit["excerpt"]["text"], "marks": hit["excerpt"]["marks"]},
+        "title": _found_text(hit["title"]),
+        "excerpt": _found_text(hit["excerpt"]),
         "article": article,
     }
+
+
+def _found_text(part: MarkedText) -> Json:
+    return {"text": part["text"], "marks": part["marks"], "struck": part.get("struck", [])}

@@ -174,7 +174,8 @@ class MarkedText(TypedDict):
 
     text: str
     marks: list[list[int]]
-    pieces: NotRequired[list[tuple[str, str]]]
+    struck: NotRequired[list[list[int]]]  # The ranges that the writer has struck through.
+    pieces: NotRequired[list[tuple[str, bool, bool]]]
 
 
 class SearchHit(AddedByPages):

@@ -2,7 +2,7 @@
 
 import unicodedata
 from datetime import date, datetime, time, timedelta
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import Any
 
 from django.http import Http404, HttpRequest, HttpResponse
@@ -13,7 +13,7 @@ from django.utils.translation import gettext_lazy
 from django.views.decorators.http import require_safe
 from servicekit.rest.problems import Unavailable
 
-from board_web.accounts import selectors
+from board_web.accounts import former_names, selectors
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.board import Json
@@ -93,8 +93,11 @@ def _filters(typed: dict[str, str], reader: User | None) -> Json:
 
 
 def _writer(name: str, reader: User | None) -> User:
-    """Find an account, or for staff an imported author, whose name may occur only on a private board. Raises BadFilter."""
-    person = selectors.user_by_name(name)
+    """Find an account, also by a former name that still leads to its page. Raises BadFilter.
+
+    Only staff find an imported author, whose name may occur only on a private board.
+    """
+    person = former_names.owner_of(name)
     if person is not None:
         return person
     if reader is not None and reader.is_staff:
@@ -137,12 +140,18 @@ def for_visitor(hits: list[SearchHit], blocked: frozenset[str]) -> list[SearchHi
             item["title"] = {"text": _("Post deleted by its author"), "marks": []}
         item["board"] = board.boards.by_id(item["board_id"])
         for part in (item["title"], item["excerpt"]):
-            part["pieces"] = _pieces(part["text"], part["marks"])
+            part["pieces"] = _pieces(part["text"], part["marks"], part.get("struck", []))
     return items
 
 
-def _pieces(text: str, marks: list[list[int]]) -> list[tuple[str, str]]:
-    """Split a text into pairs of unmarked and highlighted text. The last pair has no highlight."""
-    cuts = [0, *(cut for mark in marks for cut in mark), len(text), len(text)]  # Each mark is [start, end] of a match.
-    parts = [direction.one_line(text[start:stop]) for start, stop in pairwise(cuts)]
-    return list(zip(parts[::2], parts[1::2], strict=True))  # The parts alternate between plain and highlighted text.
+def _pieces(text: str, marks: list[list[int]], struck: list[list[int]]) -> list[tuple[str, bool, bool]]:
+    """Cut a text at the ends of these [start, end] ranges. Return each piece, whether it is marked, and whether it is struck."""
+    cuts = sorted({0, len(text), *chain(*marks, *struck)})
+    return [
+        (direction.one_line(text[start:end]), _is_within(marks, start), _is_within(struck, start))
+        for start, end in pairwise(cuts)
+    ]
+
+
+def _is_within(ranges: list[list[int]], index: int) -> bool:
+    return any(start <= index < end for start, end in ranges)
