@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from board_services import BoardServices
 from board_web.accounts.models import User
+from board_web.pages import new_comments
 from board_web.personal.leaving import account_delete
 from board_web.visits.models import Visit
 from board_web.visits.recording import visits
@@ -174,3 +175,74 @@ def test_list_does_not_count_new_comments_of_blocked_people(join: Join, services
     assert marks(minji) == ["2"]
     write()
     assert marks(minji) == ["4"]  # Without the comment service, the blocked person's comment cannot be left out.
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_unseen_comments_on_a_later_page_keep_their_mark_after_a_newer_reply_was_shown(
+    join: Join, post: str, write: Write, is_stored: bool
+) -> None:
+    minji = join("minji")
+    minji.get(f"/a/{post}")
+    comments = [write() for _ in range(104)]
+    minji.get(f"/a/{post}")
+    assert marks(minji) == ["4"]
+    reply = write(parent_id=comments[0])  # It pushes a comment that she has seen to the second page.
+    assert marks(minji) == ["5"]
+    assert new_ones(minji.get(minji.get(f"/a/{post}/comments/new").location).html) == [reply]
+    if is_stored:
+        visits.write()
+    assert marks(minji) == ["4"]
+    address = minji.get(f"/a/{post}/comments/new").location
+    assert address.endswith(f"#c{comments[100]}") and new_ones(minji.get(address).html) == comments[100:]
+    assert marks(minji) == [] and new_ones(minji.get(f"/a/{post}").html) == []
+
+
+@pytest.fixture
+def long_thread(write: Write) -> list[str]:
+    return [write() for _ in range(120)]
+
+
+def having_read_all(visitor: Visitor, post: str) -> Visitor:
+    for page in ("", "?after=100"):
+        visitor.get(f"/a/{post}{page}")
+    return visitor
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("is_own", [False, True])
+def test_a_reply_on_the_first_page_keeps_its_mark_after_the_last_page_was_shown(
+    join: Join, post: str, write: Write, long_thread: list[str], is_own: bool
+) -> None:
+    minji = having_read_all(join("minji"), post)
+    reply = write(parent_id=long_thread[0])
+    write(writer_id=minji.id if is_own else 7)
+    minji.get(f"/a/{post}?after=100")
+    assert marks(minji) == ["1"] and new_ones(minji.get(f"/a/{post}").html) == [reply]
+    assert marks(minji) == []
+
+
+@pytest.mark.ci
+def test_deleting_a_seen_comment_does_not_take_the_mark_from_an_unseen_one(
+    join: Join, services: BoardServices, post: str, write: Write, long_thread: list[str]
+) -> None:
+    minji = having_read_all(join("minji"), post)
+    unseen = write()
+    write(parent_id=long_thread[0])
+    minji.get(f"/a/{post}")
+    services.now.comments[post][1]["deleted"] = True
+    minji.get(f"/a/{post}")
+    assert marks(minji) == ["1"] and new_ones(minji.get(f"/a/{post}?after=100").html) == [unseen]
+    assert marks(minji) == []
+
+
+@pytest.mark.ci
+def test_a_visit_stores_a_bounded_number_of_comments(
+    join: Join, post: str, write: Write, long_thread: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(new_comments, "LATER_IDS_MAX", 1)
+    minji = having_read_all(join("minji"), post)
+    write(parent_id=long_thread[0]), write(parent_id=long_thread[0]), write()
+    minji.get(f"/a/{post}")
+    visits.write()
+    assert Visit.objects.get().later_ids == "" and marks(minji) == ["1"]

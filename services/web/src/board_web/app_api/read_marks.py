@@ -69,7 +69,7 @@ def _record_visit(user: User, article_id: int, comment_ids: list[int] | None) ->
     shown = board.comments(article_id, page_size=1, cursor=None, user=user, order=NEWEST)
     if comment_ids is not None and not all(int(newest["id"]) in comment_ids for newest in shown["items"]):
         shown["items"] = _newest_among(comment_ids, article_id, user)
-    new_comments.record_visit(user, article, shown)
+    new_comments.record_visit(user, article, new_comments.seen_up_to(article, shown["items"], shown["comment_count"]))
 
 
 def _newest_among(comment_ids: list[int], article_id: int, user: User) -> list[Comment]:

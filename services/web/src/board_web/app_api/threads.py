@@ -39,7 +39,7 @@ class ThreadView(ReaderView):
         if user is None:
             article["liked"] = False
         elif comments is not None and "seen" in article:
-            new_comments.mark(comments["items"], article["seen"].until, user)
+            new_comments.mark(comments["items"], article["seen"].until, user, article["seen"])
         poll = polls.results(article_id, user) if article.get("has_poll") else None
         body = JSONRenderer().render(thread_output.as_json(thread, poll))
         return share_with_guests(request._request, HttpResponse(body, content_type=JSONRenderer.media_type), *cache.groups)

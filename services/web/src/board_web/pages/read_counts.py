@@ -31,8 +31,8 @@ def add_marks(articles: list[Article], reader: User) -> None:
     """Set only the member's own marks, on posts whose view counts all readers share."""
     ids = {int(article["id"]) for article in articles}
     buffered_visits = visits.waiting(reader.id, ids)
-    sql = f"SELECT article_id, comment_count, until FROM visit WHERE user_id = %s AND article_id IN ({places(ids)})"  # noqa: S608 - only %s placeholders
-    stored_visits = {article_id: Seen(count, until) for article_id, count, until in rows(sql, reader.id, *ids)}
+    sql = f"SELECT article_id, comment_count, until, later_ids FROM visit WHERE user_id = %s AND article_id IN ({places(ids)})"  # noqa: S608 - only %s placeholders
+    stored_visits = {article_id: Seen(*visit) for article_id, *visit in rows(sql, reader.id, *ids)}
     _mark(articles, reader, stored_visits | buffered_visits)
 
 
@@ -59,12 +59,12 @@ def _with_visits(ids: set[int], user_id: int) -> tuple[dict[int, int], dict[int,
     buffered_visits = visits.waiting(user_id, ids)  # Not in the database yet, and so newer than the stored ones.
     id_condition = f"article_id IN ({places(ids)})"  # One %s placeholder for each id.
     result_rows = rows(
-        f"SELECT article_id, view_count, NULL FROM article_views WHERE {id_condition} UNION ALL "  # noqa: S608 - only %s placeholders
-        f"SELECT article_id, comment_count, until FROM visit WHERE user_id = %s AND {id_condition}",
+        f"SELECT article_id, view_count, NULL, NULL FROM article_views WHERE {id_condition} UNION ALL "  # noqa: S608 - only %s placeholders
+        f"SELECT article_id, comment_count, until, later_ids FROM visit WHERE user_id = %s AND {id_condition}",
         *(*ids, user_id, *ids),
     )
-    views = {article_id: count for article_id, count, until in result_rows if until is None}
-    stored_visits = {article_id: Seen(count, until) for article_id, count, until in result_rows if until is not None}
+    views = {article_id: count for article_id, count, until, _ in result_rows if until is None}
+    stored_visits = {article_id: Seen(count, until, later) for article_id, count, until, later in result_rows if until}
     return views, stored_visits | buffered_visits
 
 

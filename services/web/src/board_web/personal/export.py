@@ -217,7 +217,8 @@ def _visits(user: User) -> Iterator[Json]:
     """Yield the threads that the user has opened, with the time of the newest comment that they saw."""
     visits.write()  # Stores the visits that are still buffered in memory.
     for visit in Visit.objects.filter(user=user).order_by("article_id").iterator():
-        yield {"article_id": str(visit.article_id), "comment_count": visit.comment_count, "seen_until": visit.until}
+        line = {"article_id": str(visit.article_id), "comment_count": visit.comment_count, "seen_until": visit.until}
+        yield line | ({"later_comment_ids": visit.later_ids.split()} if visit.later_ids else {})
 
 
 def _mail(user: User) -> Iterator[Json]:

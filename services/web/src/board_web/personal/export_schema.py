@@ -115,7 +115,8 @@ class ExportedReport(serializers.Serializer[Any]):
 class ExportedVisit(serializers.Serializer[Any]):
     article_id = IdField()
     comment_count = serializers.IntegerField()
-    seen_until = serializers.CharField(help_text="The time of the newest comment seen.")
+    seen_until = serializers.CharField(help_text="The comments up to this time count as seen.")
+    later_comment_ids = serializers.ListField(child=IdField(), required=False, help_text="The later comments that were seen too.")
 
 
 class ExportedSubscription(serializers.Serializer[Any]):

@@ -11,8 +11,10 @@ class Visit(models.Model):
     user = models.ForeignKey(User, on_delete=models.CASCADE, db_index=False, related_name="+")
     article_id = models.BigIntegerField()
     comment_count = models.PositiveBigIntegerField()
-    # The time of the newest comment seen, in the services' format, which sorts chronologically as text.
+    # The comments up to this time count as seen. It has the services' format, which sorts chronologically as text.
     until = models.CharField(max_length=24)
+    # The later comments that were seen too, separated by spaces. There are some only while others are unseen on another page.
+    later_ids = models.TextField(default="", db_default="")
     noted_at = models.DateTimeField(db_index=True)  # When the row was last written; old rows are pruned.
 
     class Meta:

@@ -26,10 +26,11 @@ PAUSE_SECONDS = 1.0
 
 
 class Seen(NamedTuple):
-    """How many comments a post had at a member's last visit, and the timestamp of the newest comment that they saw."""
+    """The comments of a post that a member has seen: about how many, and which. The fields are those of `Visit`."""
 
     comment_count: int
     until: str
+    later_ids: str = ""
 
 
 class Visits:

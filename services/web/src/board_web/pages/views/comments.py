@@ -83,14 +83,14 @@ def show_latest(request: HttpRequest, article_id: int) -> HttpResponse:
 def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
     """Redirect to the first comment that is new to this member; with `?after=`, the first one after that cursor."""
     user, after = user_of(request), request.GET.get("after")
-    since = new_comments.since_of(request)  # The time of the previous visit: from the URL, or else from the stored visit.
-    if user is not None and since is None and (seen := seen_by(user, article_id)) is not None:
-        since = seen.until
+    seen = seen_by(user, article_id) if user is not None else None
+    # The time of the previous visit comes from the URL, or else from the stored visit.
+    since = new_comments.since_of(request) or (seen.until if seen is not None else None)
     with suppress(Unavailable):  # If the comment service is down, the post is still shown.
         if user is not None and since is None and (seen := visit_of_author(board.article(article_id, user=user), user)):
             since = seen.until
         if user is not None and since is not None:
-            place = board.first_comment_since(article_id, user, since=since, cursor=after, page_size=COMMENTS)
+            place = new_comments.first_unseen(article_id, user, since=since, seen=seen, cursor=after, page_size=COMMENTS)
             if place["comment_id"] is not None:
                 return see_other(_address(place, f"c{place['comment_id']}", since=since))
     return see_other(reverse("pages:latest-comment", args=[article_id]) if after else _thread_address(article_id))
