@@ -147,3 +147,20 @@ def test_preview_leaves_no_fragment_in_the_url(visitor: NewVisitor) -> None:
     expect(page.locator("#preview strong")).to_be_in_viewport()
     user.press("등록")
     expect(page).to_have_url(re.compile(r"/a/\d+$"))
+
+
+@pytest.mark.parametrize("script", [True, False], ids=["with JavaScript", "without JavaScript"])
+def test_a_repeated_comment_is_posted_and_back_does_not_offer_the_sent_one_again(visitor: NewVisitor, script: bool) -> None:
+    user = visitor(script=script)
+    user.join()
+    path = user.write(f"글 {user.name}")
+    user.comment(path, "고맙습니다")
+    page, box = user.page, user.page.get_by_label("댓글 쓰기")
+    user.open("/b/free")
+    page.go_back()
+    page.go_back()
+    expect(box).to_have_value("")
+    page.reload()
+    box.fill("고맙습니다")
+    user.press("등록")
+    expect(page.locator(".thread .prose")).to_have_text(["고맙습니다"] * 2)

@@ -77,8 +77,8 @@ def test_open_post_shows_its_edit_and_deletion(visitor: NewVisitor) -> None:
     writer.open(f"{path}/delete")
     writer.press("삭제")
     expect(page.get_by_role("status")).to_have_text("삭제된 글입니다")  # "This post was deleted"
-    expect(page.locator("article .prose")).to_have_text("고친 본문입니다.")
-    expect(row).to_have_class("gone")
+    expect(page.locator("body")).not_to_contain_text("고친 본문입니다.")
+    expect(row).to_have_count(0)
     # The page polls the post's event trace while a group has not committed, which may last until after the deletion.
     assert page.locator("[data-way]").evaluate("async box => (await fetch(box.dataset.way)).status") == 204
 

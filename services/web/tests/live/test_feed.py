@@ -7,6 +7,7 @@ each Kafka broker is up.
 
 import asyncio
 import json
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from typing import Any
@@ -16,6 +17,7 @@ from board_web.live import feed as module
 from board_web.live.feed import CHANNELS, Feed, TooMany, Viewer
 from peers.valkey import ValkeyServer
 from redis import Redis
+from servicekit.runtime import change_feed
 
 READ_VIEW, COUNTING, BROKERS = CHANNELS  # The channels for changed articles, view counts and broker states.
 Scenario = Callable[[Feed, Redis], Awaitable[None]]
@@ -167,5 +169,41 @@ def test_malformed_message_restarts_the_subscription(play: Callable[[Scenario], 
             await next_message(again)
             send_update(client, READ_VIEW, id="7", like_count=1)
             assert await next_message(again) == {"brokers": {}, "articles": {"7": {"like_count": 1}}}
+
+    play(scenario)
+
+
+def test_edits_are_flagged_and_later_changes_are_not(play: Callable[[Scenario], None]) -> None:
+    edits = ["article.updated", "article.hidden", "article.deleted", "article.moderated", "comment.updated", "comment.deleted"]
+
+    async def scenario(feed: Feed, client: Redis) -> None:
+        flagged = []
+        with feed.viewer(0) as viewer:
+            await next_message(viewer)
+            for version, event_type in enumerate(["article.created", *edits, "article.liked", "comment.created"]):
+                facts = {"board_id": "1", "version": version, "is_deleted": False}
+                send_update(client, READ_VIEW, id="7", event={"type": event_type}, **facts)
+                message = await next_message(viewer)
+                assert message is not None
+                if message["articles"]["7"].get("is_edited"):
+                    flagged.append(event_type)
+        assert flagged == edits
+
+    play(scenario)
+
+
+def test_a_new_reading_policy_makes_all_pages_reload_and_names_no_post(
+    play: Callable[[Scenario], None], monkeypatch: Any
+) -> None:
+    monkeypatch.setattr(module, "RENEW_SECONDS", 0)
+
+    async def scenario(feed: Feed, client: Redis) -> None:
+        rendered_at = time.monotonic()
+        with feed.viewer(0) as viewer:
+            await next_message(viewer)
+            client.publish(change_feed.CHANNEL, change_feed.encode([change_feed.EVERYTHING]))
+            assert await next_message(viewer) == {"brokers": {}, "articles": None}
+            with feed.viewer(time.monotonic() - rendered_at) as hidden_meanwhile:
+                assert await next_message(hidden_meanwhile) == {"brokers": {}, "articles": None}
 
     play(scenario)

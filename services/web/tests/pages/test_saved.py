@@ -32,6 +32,14 @@ def test_a_post_is_saved_once_for_one_member(join: Join, guest: Visitor, service
     assert save(minji, "99").status == 404 and not SavedPost.objects.exists()
 
 
+def test_a_row_has_the_counts_of_any_other_list(join: Join, services: BoardServices) -> None:
+    minji, post = join("minji"), services.article(like_count=3)["id"]
+    services.comment(post)
+    save(minji, post)
+    saved, listed = (re.findall(r'data-count="(\w+)">(\d+)', minji.get(path).html) for path in ("/saved", "/b/free"))
+    assert saved == listed == [("like_count", "3"), ("view_count", "0"), ("comment_count", "1")]
+
+
 @pytest.mark.ci
 def test_unreadable_saved_post_is_listed_without_its_title(join: Join, services: BoardServices) -> None:
     minji, pest = join("minji", language="en"), join("pest")

@@ -17,6 +17,8 @@ from contextlib import contextmanager
 from itertools import islice
 from typing import Any, Protocol
 
+from board_events import article, comment
+from board_rules.reading.lease import RENEW_SECONDS
 from board_rules.valkey_names import UNREAD_THREADS, UNSEEN_COUNTS
 from django.conf import settings
 from redis.asyncio.client import PubSub
@@ -46,6 +48,8 @@ ARTICLES_MAX = 200
 MESSAGES_MAX = 20  # A viewer with this many unsent messages is too slow, and is disconnected.
 # The worker publishes the brokers' state every few seconds. After this long without it, the state is unknown.
 BROKERS_SECONDS = 10.0
+# The events after which a page that shows the post or its comments fetches itself again. Hiding a comment publishes a deletion.
+_EDITS = {article.UPDATED, article.DELETED, article.HIDDEN, article.MODERATED, comment.UPDATED, comment.DELETED}
 Json = dict[str, Any]
 DATA = b"data: "
 
@@ -120,7 +124,7 @@ class Feed:
         self._changes = Changes(time.monotonic())
         self._brokers: Json = {}
         self._brokers_expiry: asyncio.TimerHandle | None = None
-        self._unsent: dict[str, None] = {}  # The ids of the posts that changed since the last message, as an ordered set.
+        self._unsent: dict[str, float] = {}  # The time of each post's first change since the last message.
         self._has_update_for_all = False
         self._unsent_badges: set[Viewer] = set()
         self._pause_until = 0.0
@@ -207,6 +211,14 @@ class Feed:
             self._cache.invalidate(groups)
         if _REBUILT in groups:  # The new projection may have events that were never announced.
             self._restart_histories()
+        elif change_feed.EVERYTHING in groups:  # The reading policy has changed. All services know it after RENEW_SECONDS.
+            asyncio.get_running_loop().call_later(RENEW_SECONDS, self._reload_pages)
+
+    def _reload_pages(self) -> None:
+        """Make all pages fetch themselves again. No message may name a post that has become private, so they cannot be told."""
+        self._changes.known_since = time.monotonic()  # For the pages that connect later.
+        for viewer in self._viewers:
+            viewer.send(self._message(None))
 
     def _restart_histories(self) -> None:
         """Make all who follow changes reload. Viewers are disconnected, and learn that when they reconnect."""
@@ -223,7 +235,7 @@ class Feed:
             listener.end()
 
     def _on_update(self, data: bytes) -> None:
-        """Handle the brokers' state or a change to a post. `Changes.take` records the change, and returns whether it is new."""
+        """Handle the brokers' state or a change to a post."""
         update: Json = json.loads(data)
         if event := update.pop("event", None):
             history.record(update, event)
@@ -236,8 +248,13 @@ class Feed:
             self._set_brokers(update["brokers"])
             if update.get("look"):  # "look" means that there is a new cluster snapshot.
                 self._on_snapshot()
-        elif self._changes.take(article_id := update.pop("id"), update, time.monotonic()):
-            self._unsent[article_id] = None
+        else:
+            self._on_change(update.pop("id"), update, is_edit=bool(event) and event["type"] in _EDITS)
+
+    def _on_change(self, article_id: str, facts: Json, *, is_edit: bool) -> None:
+        now = time.monotonic()
+        if self._changes.take(article_id, facts, now, is_edit=is_edit):
+            self._unsent.setdefault(article_id, now)
             self._broadcast_soon()
 
     def _on_badge(self, data: bytes) -> None:
@@ -275,10 +292,10 @@ class Feed:
         """Send the pending changes. If only badges have changed, only the viewers with those badges get a message."""
         self._timer = None
         self._pause_until = time.monotonic() + self._pause_seconds()
-        article_ids = list(islice(self._unsent, ARTICLES_MAX))
-        articles = self._changes.of(article_ids)
+        changed_at = dict(islice(self._unsent.items(), ARTICLES_MAX))
+        articles = self._changes.of(changed_at)
         message = self._message(articles)
-        for article_id in article_ids:
+        for article_id in changed_at:
             del self._unsent[article_id]
         for viewer in self._viewers:
             if viewer in self._unsent_badges:

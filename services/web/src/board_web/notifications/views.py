@@ -55,7 +55,8 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
         # The service lacks this member's blocks: it has just come back, or has lost its database.
         blocks.send(user)
         found = service.entries(user, page_size=ROWS, cursor=cursor)
-    if found["unseen"] and cursor is None and not _is_prefetch(request):
+    is_live_update = request.headers.get("Sec-Fetch-Dest") == "empty"  # The page's own script fetches it after an edit.
+    if found["unseen"] and cursor is None and not _is_prefetch(request) and not is_live_update:
         with suppress(Unavailable):
             found["unseen"] = service.mark(user, "seen", found["up_to"])["unseen"]
     items: list[dict[str, Any]] = [

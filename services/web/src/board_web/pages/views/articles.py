@@ -213,7 +213,7 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     people.add_names([article])
     back = reverse("pages:article", args=[article_id])
     hide_url = None if is_mine or article.get("hidden_reason") else reverse("moderation:article", args=[article_id])
-    return form_page(request, "pages/delete.html", form, title=article["title"], back=back, is_mine=is_mine, hide_url=hide_url)
+    return form_page(request, "pages/delete.html", form, article=article, back=back, is_mine=is_mine, hide_url=hide_url)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

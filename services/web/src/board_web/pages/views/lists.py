@@ -82,6 +82,7 @@ def home(request: HttpRequest) -> HttpResponse:
     shown = list_items.prepare(items or [], user_of(request), blocked, beside=popular or [])
     context = {
         "is_first": is_first,
+        "has_newest": is_first and sort == board.NEWEST,
         "sorts": HOME_SORTS,
         "sort": sort,
         "older": older,

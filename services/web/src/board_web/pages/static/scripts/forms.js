@@ -102,7 +102,9 @@ composer?.addEventListener("keydown", (event) => {
 });
 
 // Liking or saving changes its button and nothing else. Whatever goes wrong, the form is sent as it would be without this.
-document.getElementById("like")?.addEventListener("submit", async (event) => {
+// The listener is on the document, because live.js may replace the post.
+document.addEventListener("submit", async (event) => {
+  if (!event.target.closest("#like")) return;
   event.preventDefault();
   const form = event.target;
   try {

@@ -1,9 +1,16 @@
 // What others do shows on an open page: numbers change, comments appear, new posts are announced, and a broker that is down turns
 // dotted. One stream tells all of it (board_web/live). A page that nobody sees has none, and asks for what it missed when it is seen again.
+//
+// The stream has no texts. A template puts `data-article="ID"` on whatever shows a text of that post or of its comments. After an edit
+// of such a text, the page fetches itself, and replaces each part with `data-refresh="NAME"` by the part that has this name now.
 "use strict";
 
 // A busy thread is not fetched more often.
 const REFETCH_MS = 5000;
+// Popular posts, search and notifications may have an edit up to five seconds later than the stream (board_rules.reading.lag).
+const LAG_MS = 7000;
+// The statuses of a page that is hidden, private or deleted.
+const GONE = [403, 404, 410];
 // As in _row.html.
 const HOT = 10;
 const CHANGED = [{ backgroundColor: "var(--mark)" }, {}];
@@ -46,7 +53,11 @@ function connect() {
     if (hasLock) others.postMessage(data);
     else if (navigator.locks) disconnect();
   });
-  stream.addEventListener("error", attention.failed);
+  stream.addEventListener("error", ({ target }) => {
+    // The stream was refused, as for a guest after the site was closed to guests.
+    if (target.readyState === EventSource.CLOSED) refetchSoon();
+    attention.failed();
+  });
 }
 
 function disconnect() {
@@ -97,14 +108,11 @@ function take(id, facts) {
   const places = document.querySelectorAll(`[data-article="${id}"]`);
   for (const place of places) {
     place.querySelectorAll("[data-count]").forEach((number) => showNumber(number, facts));
-    // A hidden post counts as deleted, and may be shown again.
-    if ("is_deleted" in facts) place.classList.toggle("gone", facts.is_deleted);
-    // The text that somebody reads right now is another one, or gone.
-    if (Number(place.dataset.text) < facts.version) refetchSoon();
     // Views are counted before read-view knows the article; its own updates name the board.
     if (facts.board_id && !facts.is_on_its_way) showArrival(place);
   }
-  if (!places.length) announce(id, facts);
+  if (places.length && facts.is_edited) refetchTwice();
+  if (!document.querySelector(`.posts [data-article="${id}"]`)) announce(id, facts);
   if (Number(document.querySelector(`#comments[data-of="${id}"]`)?.dataset.version) < facts.comment_version) refetchSoon();
 }
 
@@ -137,64 +145,83 @@ function announce(id, facts) {
   if (!strip || !facts.board_id || !["", facts.board_id].includes(strip.dataset.board)) return;
   if (facts.board_id === strip.dataset.withoutBoard) return;
   if (newest.some((shownId) => shownId >= BigInt(id)) || blockedWriters.has(facts.writer_id)) return;
-  if (facts.is_deleted) unseen.delete(id);
+  if (facts.is_listed === false) unseen.delete(id);
   else unseen.add(id);
   strip.hidden = !unseen.size;
   strip.textContent = strip.dataset.says.replace("…", unseen.size);
 }
 
-// The page as it is now, when the stream cannot tell: it was away for too long, or there are other comments.
+// The page as it is now, when the stream cannot tell: it was away for too long, or there are other texts.
 let refetchedAt = -REFETCH_MS;
 let refetchTimer = 0;
+let lagTimer = 0;
 let isStale = false;
+
+function refetchTwice() {
+  refetchSoon();
+  clearTimeout(lagTimer);
+  lagTimer = setTimeout(refetchSoon, LAG_MS);
+}
 
 function refetchSoon() {
   isStale = true;
   if (refetchTimer || !document.querySelector("[data-article], .news")) return;
   refetchTimer = setTimeout(async () => {
+    // A fetch counts as reading the comments. With this age, the next stream has the page fetched when somebody sees it.
+    if (document.hidden) {
+      [current, refetchTimer] = [0, 0];
+      return;
+    }
     refetchedAt = performance.now();
     isStale = false;
-    const page = await fetchPage();
+    const pictures = [...document.querySelectorAll(".prose img")];
+    await refetch();
     refetchTimer = 0;
-    if (!page) return;
-    takePage(page);
+    if (pictures.some((picture) => !picture.isConnected)) document.querySelector("dialog.viewer")?.close();
     // There were more updates while it was on its way.
     if (isStale) refetchSoon();
   }, Math.max(0, refetchedAt + REFETCH_MS - performance.now()));
 }
 
-// Null when there is none, as when the article was deleted. While the board is in trouble the stream begins anew, which leads here
-// again.
-async function fetchPage() {
-  try {
-    const response = await fetch(location.href);
-    const text = await response.text();
-    const page = new DOMParser().parseFromString(text, "text/html");
-    document.querySelectorAll(".strip.gone").forEach((strip) => strip.remove());
-    if (response.ok) return page;
-    if (response.status < 500) return sayGone(page);
-  } catch {
-    // The network is away, or the web process.
-  }
+// While the board is in trouble the stream begins anew, which leads here again.
+async function refetch() {
+  // The network may be away, or the web process.
+  const response = await fetch(location.href).catch(() => null);
+  const text = await response?.text().catch(() => "");
+  const page = text && new DOMParser().parseFromString(text, "text/html");
+  if (page && (GONE.includes(response.status) || new URL(response.url).pathname === "/login")) return sayGone(page);
+  if (page && response.ok && !page.querySelector("[data-outage]")) return takePage(page);
   current = 0;
   attention.failed();
-  return null;
 }
 
-// What the page says that is there now. What was read, and what is being written, stays.
+// The texts go, and what is being written stays. The parts keep their places, because a hidden post may be shown again.
 function sayGone(page) {
-  for (const place of document.querySelectorAll("article, form#composer")) {
-    const strip = Object.assign(document.createElement("p"), { className: "strip gone", role: "status" });
-    strip.textContent = page.querySelector("h1").textContent;
-    place.prepend(strip);
+  takeTitle(page);
+  for (const part of document.querySelectorAll("[data-refresh]")) {
+    part.replaceChildren();
+    part.hidden = true;
   }
-  return null;
+  document.querySelectorAll(".thread li[id]").forEach(removeComment);
+  const thread = document.getElementById("comments");
+  if (thread) thread.hidden = !composer?.elements.content.value;
+  const notice = Object.assign(document.createElement("p"), { className: "strip gone", role: "status" });
+  notice.textContent = page.querySelector("h1").textContent;
+  document.getElementById("main").prepend(notice);
+}
+
+function takeTitle(page) {
+  document.title = page.title;
+  document.querySelector(".strip.gone")?.remove();
 }
 
 function takePage(page) {
-  takeText(page);
+  takeTitle(page);
+  for (const part of document.querySelectorAll("[data-refresh]")) {
+    takePart(part, page.querySelector(`[data-refresh="${part.dataset.refresh}"]`));
+  }
   takeThread(page);
-  for (const place of page.querySelectorAll("[data-article]")) {
+  for (const place of page.querySelectorAll("[data-article]:has([data-count])")) {
     const numbers = [...place.querySelectorAll("[data-count]")];
     const facts = Object.fromEntries(numbers.map((counter) => [counter.dataset.count, Number(counter.textContent.replaceAll(",", ""))]));
     facts.like_version = Number(place.querySelector("[data-version]")?.dataset.version);
@@ -202,19 +229,21 @@ function takePage(page) {
   }
 }
 
-function takeText(page) {
-  const here = document.querySelector("article[data-text]");
-  const there = page.querySelector("article[data-text]");
-  if (!here || !there || here.dataset.text === there.dataset.text) return;
-  here.dataset.text = there.dataset.text;
-  for (const part of ["h1", ":scope > .author", ":scope > .prose"]) {
-    here.querySelector(part).replaceWith(document.importNode(there.querySelector(part), true));
-  }
+function takePart(here, there) {
+  if (!there) return here.remove();
+  // A post with the same version stays as it is, so that its reader keeps a selection, or a choice in its poll.
+  const isSame = here.dataset.text ? here.dataset.text === there.dataset.text : here.isEqualNode(there);
+  if (isSame && !here.hidden) return;
+  const copy = document.importNode(there, true);
+  const focusedAddress = here.contains(document.activeElement) && document.activeElement.href;
+  here.replaceWith(copy);
+  [...copy.querySelectorAll("a")].find((link) => link.href === focusedAddress)?.focus({ preventScroll: true });
 }
 
 function takeThread(page) {
   const here = document.getElementById("comments");
   const there = page.getElementById("comments");
+  if (here) here.hidden = false;
   // The comment service may be down just now.
   if (here?.dataset.version && !there?.dataset.version) isStale = true;
   if (!here?.dataset.version || !there?.dataset.version) return;
@@ -227,14 +256,21 @@ function takeThread(page) {
     else change(known, item);
   }
   for (const item of here.querySelectorAll(".thread li[id]")) {
-    // Nobody loses the reply that is being written below it.
-    if (!page.getElementById(item.id) && !item.querySelector("#composer")) item.remove();
+    if (!page.getElementById(item.id)) removeComment(item);
   }
   // A new comment can move the last one to the next page: it begins there now, or there was none before.
   here.querySelector(":scope > p > [rel=next]")?.parentElement.remove();
   const next = there.querySelector(":scope > p > [rel=next]")?.parentElement;
   if (next) here.querySelector(".thread").after(document.importNode(next, true));
 }
+
+// Nobody loses the reply that is being written below a comment, so that comment loses only its text and its buttons.
+function removeComment(item) {
+  if (item.querySelector("#composer")) bodyOf(item).forEach((part) => part.remove());
+  else item.remove();
+}
+
+const bodyOf = (comment) => [...comment.querySelectorAll(":scope > details > :is(.prose, .by)")];
 
 function insert(item) {
   const copy = document.importNode(item, true);
@@ -254,9 +290,8 @@ function change(known, item) {
   // A quotation that the reader has unfolded is no change.
   const htmlOf = (part) => part.innerHTML.replaceAll('<details class="quotation" open="">', '<details class="quotation">');
   const textOf = (comment) => [...comment.querySelectorAll(":scope > .by > i, :scope > details > .prose")].map(htmlOf).join();
-  const body = (comment) => [...comment.querySelectorAll(":scope > details > :is(.prose, .by)")];
   if (textOf(known) === textOf(item)) return;
   known.querySelector(":scope > .by").replaceWith(document.importNode(item.querySelector(":scope > .by"), true));
-  body(known).forEach((part) => part.remove());
-  known.querySelector(":scope > details > summary").after(...body(item).map((part) => document.importNode(part, true)));
+  bodyOf(known).forEach((part) => part.remove());
+  known.querySelector(":scope > details > summary").after(...bodyOf(item).map((part) => document.importNode(part, true)));
 }
