@@ -51,9 +51,8 @@ class Scene:
 
     def make_popular(self) -> None:
         """Give it more likes than the sample's posts have."""
-        for token in self.board.must("manage", "web", "tokens", *(f"fan{number}" for number in range(40))).split():
-            self.tokens["fan"] = token
-            self.call("fan", "PUT", f"articles/{self.id}/likes/me")
+        for fan in range(100, 140):
+            self.board.like(self.id, fan)
 
     def tab(self, visitor: Visitor, path: str, shows: str) -> Page:
         """Open a page in a tab of its own, once it shows this text, and wait for its stream."""
