@@ -33,6 +33,7 @@ def test_white_space_in_verbatim_elements_is_kept(verbatim: str) -> None:
 
 
 def test_the_template_loses_its_line_breaks_and_a_value_does_not() -> None:
-    # This template of several lines renders (plain text, highlighted text) pairs for search results.
-    html = render_to_string("pages/_marked.html", {"part": {"pieces": [("a\n  ", "b"), ("c", "")]}})
+    # This template of several lines renders the pieces of a search result: (text, is highlighted, is struck through).
+    pieces = [("a\n  ", False, False), ("b", True, False), ("c", False, False)]
+    html = render_to_string("pages/_marked.html", {"part": {"pieces": pieces}})
     assert html == "a\n  <mark>b</mark>c"
