@@ -24,7 +24,7 @@ def test_an_edit_replaces_the_words(index: Index) -> None:
     assert (index.found("사과"), index.found("포도")) == ([article.article_id], ["1001"])
     index.take(article.update(title="수박"), saying(article.edit_comment(), comment_id="1001", content="참외"))
     assert [index.found(word) for word in ("사과", "포도", "수박", "참외")] == [[], [], [article.article_id], ["1001"]]
-    assert index.ask("참외")["items"][0]["title"] == {"text": "수박", "marks": []}
+    assert index.ask("참외")["items"][0]["title"] == {"text": "수박", "marks": [], "struck": []}
 
 
 def test_comments_are_moved_hidden_and_deleted_with_their_article(index: Index) -> None:
