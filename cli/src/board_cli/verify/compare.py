@@ -113,7 +113,7 @@ def _compare_lists(board: Board, owners: OwnerData, differences: Differences, pr
     """Compare each board's lists and their items. Return the ids of the articles that no list has shown."""
     task = progress.add_task("comparing the views", total=len(owners.articles))
     unlisted_ids = dict.fromkeys(owners.articles)
-    for board_id, article_ids in owners.boards.items():
+    for board_id in owners.boards:
         name = f"read-view, list of board {board_id}"
         listed_ids = []
         for response, views in board.responses("read-view", "articles", board_id=board_id, view="short"):
@@ -125,9 +125,14 @@ def _compare_lists(board: Board, owners: OwnerData, differences: Differences, pr
                     del unlisted_ids[view["id"]]
                     _compare_view(owners, view, differences)
             progress.advance(task, len(views))
-        _compare_ids(name, article_ids, listed_ids, differences)
+        _compare_ids(name, _ids_to_list(owners, board_id), listed_ids, differences)
         _compare_other_sorts(board, owners, board_id, differences)
     return list(unlisted_ids)
+
+
+def _ids_to_list(owners: OwnerData, board_id: str) -> list[str]:
+    """Return the articles that a board's list should have. An emptied one is listed only while it has comments."""
+    return [key for key in owners.boards[board_id] if owners.comment_counts[key] or not is_emptied(owners.articles[key])]
 
 
 def _check_served_by_projection(what: str, headers: Mapping[str, str], differences: Differences) -> None:
@@ -172,7 +177,7 @@ def _compare_view(owners: OwnerData, view: Json, differences: Differences) -> No
 
 def _compare_other_sorts(board: Board, owners: OwnerData, board_id: str, differences: Differences) -> None:
     """Check that every other sort order has the same number of articles, and the same pinned ones."""
-    article_ids = owners.boards[board_id]
+    article_ids = _ids_to_list(owners, board_id)
     pinned = [article_id for article_id in article_ids if owners.articles[article_id]["pinned"]]
     for sort in OTHER_SORTS:
         response = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1")
