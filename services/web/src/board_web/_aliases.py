@@ -265,6 +265,5 @@ ALIASES = {
     "board_web.staff.member_list:UNWANTED": "board_web.staff.lists.cells:UNWANTED",
     "board_web.ui.errors:kept": "board_web.ui.errors:resend_page",
     "board_web.ui.own_writes:KEPT_SECONDS": "board_web.ui.own_writes:TTL_SECONDS",
-    "board_web.ui.own_writes:OwnWrites.comment_key(said)": "comment",
     "board_web.visits.recording:KEEP": "board_web.visits.recording:RETENTION",
 }

@@ -5,9 +5,7 @@ post is on top and marked `on_its_way`, an edited one has its new title, a delet
 their moderation. The `complete*` methods merge, by version number. The popular list is not adjusted, as events decide its order.
 """
 
-import json
 import time
-import uuid
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, cast
@@ -21,9 +19,6 @@ from board_web.clients.schemas import Article, Likes
 Json = dict[str, Any]
 KEY = "writes"  # The session entry with the writes, by post id.
 TTL_SECONDS = 60
-COMMENT = "comment"  # The session entry with the last comment's hash and idempotency key.
-# The same comment in the same place within this time is treated as an accidental duplicate.
-SAME_COMMENT_SECONDS = 600
 # After this time the author is told that their event is delayed.
 LATE_SECONDS = 5
 WRITES_MAX = 20
@@ -77,18 +72,6 @@ class OwnWrites:
     def liked(self, likes: Likes) -> None:
         """Record the article service's response to a like or unlike."""
         self._note(likes["article_id"], likes={name: likes.get(name) for name in LIKES})
-
-    def comment_key(self, comment: list[Any], key: str) -> str:
-        """Return the idempotency key with which the same comment was recently sent, or else `key`.
-
-        After "back", the browser shows the submitted text in a form with a new key. Reusing the old key prevents a duplicate.
-        """
-        digest = str(uuid.uuid5(uuid.NAMESPACE_URL, json.dumps(comment)))
-        last_comment = self._session.get(COMMENT, {})
-        if last_comment.get("text") == digest and time.time() - last_comment["at"] < SAME_COMMENT_SECONDS:
-            return str(last_comment["key"])
-        self._session[COMMENT] = {"text": digest, "key": key, "at": time.time()}
-        return key
 
     def _note(self, article_id: str, **fields: Any) -> None:
         earlier_write = self._writes.pop(article_id, {})
