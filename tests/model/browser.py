@@ -80,13 +80,19 @@ class Browser:
     token_made_at: float = 0.0
     cookies: dict[str, str] = field(default_factory=dict)
 
+    @property
+    def session(self) -> str:
+        return next((value for name, value in self.cookies.items() if name.startswith("session")), "")
+
+    def credentials_for(self, path: str) -> dict[str, str]:
+        if path.startswith(("/v1/", "/read-view/v1/")):
+            return {"Authorization": f"Bearer {self.token}"} if self.token else {}
+        return {"Cookie": "; ".join(f"{name}={value}" for name, value in self.cookies.items())} if self.cookies else {}
+
     def request(self, service: str, method: str, path: str, body: bytes | None = None, **more: str) -> Response:
         """Fail for any 5xx. A 503 is tried again for a while, because a loaded machine misses the services' timeouts."""
         headers = {"Accept-Language": "en", **{name.replace("_", "-"): value for name, value in more.items()}}
-        if path.startswith(("/v1/", "/read-view/v1/")):
-            headers |= {"Authorization": f"Bearer {self.token}"} if self.token else {}
-        elif self.cookies:
-            headers["Cookie"] = "; ".join(f"{name}={value}" for name, value in self.cookies.items())
+        headers |= self.credentials_for(path)
         deadline, is_repeat = time.monotonic() + TIMEOUT_SECONDS, False
         while True:
             raw, content = self.connections.send(service, method, path, body, headers)

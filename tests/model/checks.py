@@ -106,11 +106,15 @@ class Checks:
         self._unlimited.clear()
         self.after_step()
 
+    def lately_visible(self, reader: Person, began: float) -> set[str]:
+        """Return what the reader can see, or could see within the grace before `began`."""
+        formerly = [visible[reader.key] for until, visible in self._formerly_visible if began < until]
+        return self._recently_visible[reader.key].union(*formerly)
+
     def require_no_leak(self, reader: Person, found: set[str], where: str, began: float, also: set[str] | None = None) -> None:
         """Raise Difference for what the reader could see until a moment ago, and AssertionError for anything else."""
         extra = found - self.club.visible_to(reader) - (also or set())
-        lately = [visible[reader.key] for until, visible in self._formerly_visible if began < until]
-        leaked = extra.difference(self._recently_visible[reader.key], *lately)
+        leaked = extra - self.lately_visible(reader, began)
         assert not leaked, f"{where} shows {sorted(leaked)} to {reader.name}"
         expect(not extra, f"{where} still shows {sorted(extra)} to {reader.name}")
 

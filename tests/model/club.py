@@ -302,14 +302,14 @@ class Club:
         return self.may_comment(person, text.post) if isinstance(text, Comment) else person.is_staff or not text.is_locked
 
     def visible_to(self, person: Person) -> set[str]:
-        """Return the markers that any response may have for this person."""
+        """Return the markers that any response may have for this person, and the ids of the posts that a stream may name."""
         boards = {board for board in self.boards if self.may_read_board(person, board)}
         markers = {marker for board in boards for marker in (board.name, board.description)}
         for post in self.posts:
             if self.may_read(person, post):
                 markers.update(*(text.markers for text in (post, *post.comments) if self.may_read(person, text)))
             if post.board in boards:
-                markers.update(post.reasons)
+                markers.update(post.reasons, [post.id])
             elif person.is_active:
                 markers.update(reason for reason, writer in post.reasons.items() if person is writer)
         if person.belongs_to(self.site):

@@ -27,6 +27,7 @@ from model.club import Club, Comment, Person, Post, Report
 from model.notifications import Notifications
 from model.progress import Progress
 from model.routes import Visit
+from model.streams import Streams
 from running_board import EmbeddedBoard
 from waiting import wait_until
 
@@ -54,6 +55,7 @@ class Run:
         self.connections, self.progress = Connections(board.urls), Progress(board)
         self.checks = Checks(Notifications(Club()), self.browser_of)
         self.cache = CacheChecks(board, self.connections, self.browser_of, seed, cache_once_in)
+        self.streams = Streams(board.urls["web"], self.checks, self.browser_of)
         self.served_routes = {routes.pattern_of(*route) for route in list_routes(board.layout) if route[1] not in routes.NOT_READ}
         self.steps: list[str] = []
         self.counts = Counter[str]()
@@ -211,17 +213,20 @@ class Run:
     def summary(self) -> str:
         kinds = [f"{name} {count} ({self._seconds[name]:.0f} s)" for name, count in self.counts.most_common()]
         lines = [f"{self.progress_line()}, {self._seconds['checks']:.0f} s of them in checks", ", ".join(kinds)]
-        return "\n".join([*lines, self.cache.summary()])
+        return "\n".join([*lines, self.cache.summary(), self.streams.summary()])
 
     def observe(self) -> None:
         """Call it after each change of the model."""
         self.notifications.after_step()
         self.checks.after_step()
+        self.streams.after_step()
 
     def wait_for_events(self) -> None:
         self.observe()
         self.progress.wait_for_events()
         self.notifications.events_have_arrived()
+        self.streams.after_step()
+        self.streams.events_have_arrived()
         self.checks.events_have_arrived()
         self.cache.events_have_arrived()
         self.is_changing = False
@@ -251,6 +256,7 @@ class Run:
         for post in dict.fromkeys(text.post for text in self._touched):
             self._check_post(post)
         self._touched.clear()
+        self.streams.check_changes()
         active = [person for person in club.people if person.is_active]
         for person in sample.sample(active, min(2, len(active))):
             self.checks.check_notifications(person)
@@ -345,6 +351,7 @@ class Run:
         """The board and its model go back to the backup, so whatever was written since then is a leak."""
         assert self._backup is not None
         self.wait_for_mail()
+        self.streams.close()
         self.board.down()
         self.connections.close()
         shutil.rmtree(self.board.layout.data)

@@ -41,8 +41,12 @@ SHORT_RUN_KINDS = STEPS.keys() - {
 SHORT_RUN_CACHE_KINDS = {"write_comment", "edit", "like", "vote", "hide", "move", "delete_post", "change_board", "suspend"}
 PRINTED_STEPS = 60
 # A deliberate leak: services consider every post readable without asking, and so trust their own, possibly outdated, record of
-# which forum a post is in.
-PLANTED_BUG = "from board_rules.reading.policy import Scope; Scope.readable = lambda self, article_ids: set(article_ids)"
+# which forum a post is in. It is planted either in web, whose streams would always show it first, or in the other services.
+PLANTED_LEAK = (
+    "import sys; from board_rules.reading.policy import Scope; usual = Scope.readable; "
+    "Scope.readable = lambda self, ids, usual=usual, modules=sys.modules: "
+    "set(ids) if ('board_web' in modules) == {is_in_web} else usual(self, ids)"
+)
 # Deliberate faults of the cache, each with a kind of step that shows it.
 PLANTED_CACHE_BUGS = {
     "owners note no change": ("from servicekit.outbox.changes import Changes; Changes.note = lambda *_: None", "edit"),
@@ -81,6 +85,7 @@ def club(
             yield steps
             with run.timed("checks"):
                 run.sweep()
+            run.streams.require_deliveries()
             steps.require_cache_hits(Random(f"ending {seed}"))
         except Exception as error:
             error.add_note(
@@ -89,6 +94,7 @@ def club(
             error.add_note("\n".join(run.steps[-PRINTED_STEPS:]))
             raise
         finally:
+            run.streams.close()
             run.connections.close()
             (directory / "steps.txt").write_text("\n".join(run.steps))
             print(run.summary())
@@ -126,10 +132,15 @@ def test_the_board_agrees_with_the_model_in_a_long_run(tmp_path: Path) -> None:
 
 @pytest.mark.soak
 @pytest.mark.timeout(900)
-def test_a_planted_leak_is_found_and_reported_with_the_seed(tmp_path: Path) -> None:
-    environment = {"BOARD_VENV": str(environment_with(PLANTED_BUG, tmp_path / "venv"))}
+@pytest.mark.parametrize(
+    ("is_in_web", "message"),
     # Every text of a run has a marker that begins with "zq".
-    leak = pytest.raises(AssertionError, match=r"shows \['zq|the model forbids this")
+    [(False, r"shows \['zq|the model forbids this"), (True, r"the stream /live shows \['\d")],
+    ids=["in a response", "in a stream"],
+)
+def test_a_planted_leak_is_found_and_reported_with_the_seed(tmp_path: Path, is_in_web: bool, message: str) -> None:
+    environment = {"BOARD_VENV": str(environment_with(PLANTED_LEAK.format(is_in_web=is_in_web), tmp_path / "venv"))}
+    leak = pytest.raises(AssertionError, match=message)
     with leak as failure, club(tmp_path, seed=0, races=False, cache_once_in=set(), environment=environment) as steps:
         take_random_steps(steps, SHORT_RUN_KINDS, SHORT_STEPS, seed=0)
     assert "BOARD_SEED=0 failed in step" in failure.value.__notes__[0]
