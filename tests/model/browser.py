@@ -45,10 +45,13 @@ class Response:
 
 
 class Connections:
-    """One connection to each service."""
+    """One connection to each service, from the IP address `source`."""
 
-    def __init__(self, urls: dict[str, str]) -> None:
-        self._connections = {name: HTTPConnection(urlsplit(url).netloc, timeout=TIMEOUT_SECONDS) for name, url in urls.items()}
+    def __init__(self, urls: dict[str, str], source: str = "127.0.0.1") -> None:
+        self._connections = {
+            name: HTTPConnection(urlsplit(url).netloc, timeout=TIMEOUT_SECONDS, source_address=(source, 0))
+            for name, url in urls.items()
+        }
         self._used_at = dict.fromkeys(urls, 0.0)
         self.requests = self.unavailable = 0
 
@@ -113,7 +116,7 @@ class Browser:
         return response
 
     def read(self, service: str, path: str, **headers: str) -> Response:
-        """Read as a browser does ahead of time, which marks no notification as seen or read."""
+        """Read as a browser does ahead of time, which counts no view and marks no notification as seen or read."""
         return self.request(service, "GET", path, Sec_Purpose="prefetch", **headers)
 
     def call(self, service: str, method: str, path: str, body: dict[str, Any] | None = None, **headers: str) -> Response:

@@ -157,12 +157,12 @@ class Checks:
         if route in routes.SHOWING:
             missing = routes.SHOWING[route](visit) - found
             expect(not missing, f"{where} does not show {sorted(missing)} to {reader.name}: {pages[0]}")
+        self._check_facts(route, visit, pages, where)
         if route in routes.LISTS:
             self._check_list(route, visit, whole, where)
         if route in routes.SEARCHES:
             unlisted = texts - set().union(*(text.markers for text in visit.listed(*club.texts())))
             expect(not unlisted, f"{where} finds the hidden {sorted(unlisted)} for {reader.name}")
-        self._check_facts(route, visit, pages, where)
         if route == routes.ATTENDANCE:
             _check_attendance(visit, pages[0], where)
         if route == "web /a/{article_id}" and status == 200:
@@ -220,6 +220,9 @@ class Checks:
         required = post_list.required(visit)
         missing = [post.id for post in required if post.id not in ids or (post_list.has_titles and post.title not in whole)]
         expect(not missing, f"{where} does not list the posts {missing} for {reader.name}")
+        if post_list.is_period:
+            order = sorted(ids, key=whole.index)
+            expect(order == [post.id for post in required], f"{where} has the wrong order {order} for {reader.name}")
         if route in routes.WITH_THUMBNAILS:
             found = set(re.findall(r'src="([^"]*)/thumbnail"', whole))
             pictures = {post.upload.url for post in required if post.upload and post.upload.url.startswith("/pictures/")}

@@ -154,6 +154,9 @@ class Post(Text):
     is_pinned: bool = False
     poll: Poll | None = None
     likes: set[Person] = field(default_factory=set)
+    viewer_count: int = 0
+    # The members and the guests' IP addresses that the board would recognize. A restore forgets them, and keeps their number.
+    known_viewers: set[Person | str] = field(default_factory=set)
     # Those whose name or id may be in its events for another reason than a vote.
     involved: set[Person] = field(default_factory=set)
     comments: list["Comment"] = field(default_factory=list)
@@ -188,6 +191,19 @@ class Post(Text):
     def active_at(self) -> int:
         """Ids grow with time."""
         return max(int(text.id) for text in (self, *self.shown_comments))
+
+    @property
+    def ranked_counts(self) -> dict[str, int]:
+        """The different people other than the author, and their points."""
+        likers = len(self.likes - {self.writer})
+        commenters = len({comment.writer for comment in self.shown_comments} - {self.writer})
+        score = 3 * likers + 2 * commenters + self.viewer_count
+        return {"like_count": likers, "comment_count": commenters, "viewer_count": self.viewer_count, "score": score}
+
+    def view(self, viewer: Person | str) -> None:
+        if not (self.is_hidden or viewer is self.writer or viewer in self.known_viewers):
+            self.known_viewers.add(viewer)
+            self.viewer_count += 1
 
     def empty(self) -> None:
         self.is_pinned &= not self.content

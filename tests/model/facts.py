@@ -70,6 +70,23 @@ def _total_of(route: str) -> Comparison:
     return lambda visit, body: (body["total"] if body else 0, len(routes.LISTS[route].allowed(visit)))
 
 
+def _ranking_of(route: str) -> Comparison:
+    def compare(visit: Visit, body: Json | None) -> tuple[object, object]:
+        expected = [
+            {"rank": rank, "article_id": post.id, **post.ranked_counts}
+            for rank, post in enumerate(routes.LISTS[route].allowed(visit), start=1)
+        ]
+        names = ("rank", "article_id", "like_count", "comment_count", "viewer_count", "score")
+        return [{name: item[name] for name in names} for item in body["items"]] if body else [], expected
+
+    return compare
+
+
+def _scores(visit: Visit, body: Json | None) -> tuple[object, object]:
+    shown = [(item["article"]["id"], item["score"]) for item in body["items"]] if body else []
+    return shown, [(post.id, post.ranked_counts["score"]) for post in routes.LISTS["web /v1/lists/popular"].allowed(visit)]
+
+
 def _hits(visit: Visit, body: Json | None) -> tuple[object, object]:
     return body["count"] if body else 0, sum(bool(text.content) for text in visit.listed(visit.post, *visit.post.comments))
 
@@ -114,6 +131,7 @@ OF_COMMENTS: dict[str, Comparison] = {
     "comment /v1/comment-counts/new": _new_comments,
 }
 POLL = "article /v1/articles/{article_id}/poll"
+RANKING = "popular /v1/popular?period=7d"
 COMPARED: dict[str, Comparison] = {
     **OF_LIKES,
     **OF_COMMENTS,
@@ -123,6 +141,8 @@ COMPARED: dict[str, Comparison] = {
     "article /v1/articles/total": _total_of("article /v1/articles"),
     "read-view /v1/articles": _total_of("read-view /v1/articles"),
     "read-view /v1/writers/{writer_id}/articles": _total_of("read-view /v1/writers/{writer_id}/articles"),
+    RANKING: _ranking_of(RANKING),
+    "web /v1/lists/popular": _scores,
     "search /v1/search": _hits,
     "web /manifest.webmanifest": _manifest,
     "web /v1/site": lambda visit, body: (body["time_zone"] if body else visit.club.zone, visit.club.zone),

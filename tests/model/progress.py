@@ -68,6 +68,15 @@ class Progress:
         self._wait_for_none("notification", "notification WHERE mail_priority > 0")
         self._wait_for_none("web", "mail_item WHERE due_at IS NOT NULL")
 
+    def wait_for_viewers(self, counts: dict[int, int]) -> None:
+        """Until web has stored at least so many viewers of each of these posts. Before that, it may lose them."""
+
+        def are_stored() -> bool:
+            stored = dict(self._rows("web", "SELECT article_id, viewer_count FROM article_views WHERE viewer_count > 0"))
+            return all(stored.get(post_id, 0) >= count for post_id, count in counts.items())
+
+        wait_until(are_stored, f"the viewers {counts}", TIMEOUT_SECONDS)
+
     def wait_for_exports(self) -> None:
         self._wait_for_none("web", "data_export WHERE due_at IS NOT NULL")
 

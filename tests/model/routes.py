@@ -112,22 +112,21 @@ class PostList:
     has_titles: bool = True
     # Only today's posts with points have to be there.
     is_ranking: bool = False
-    # In a period, only people other than the author give points, and an emptied post is left out.
+    # A period has exactly the posts with points, unless they are emptied or imported. The best come first, and then the newest.
     is_period: bool = False
 
     def allowed(self, visit: Visit) -> list[Post]:
         posts = [post for post in visit.club.posts if self.covers(visit, post) and visit.listed(post)]
         if self.is_period:
-            posts = [post for post in posts if post.title]
+            posts = [post for post in posts if post.ranked_counts["score"] and post.title and not post.is_imported]
+            posts.sort(key=lambda post: (post.ranked_counts["score"], int(post.id)), reverse=True)
         blocked = visit.reader.blocked if self.leaves_out_blocked and visit.reader.is_active else set()
         return [post for post in posts if post.writer not in blocked]
 
     def required(self, visit: Visit) -> list[Post]:
         posts = self.allowed(visit)
         if self.is_period:
-            posts = [
-                post for post in posts if {*post.likes, *(comment.writer for comment in post.shown_comments)} - {post.writer}
-            ]
+            return posts
         return [post for post in posts if not self.is_ranking or (post.day == today() and (post.likes or post.shown_comments))]
 
 

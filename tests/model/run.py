@@ -59,6 +59,7 @@ class Run:
         self.served_routes = {routes.pattern_of(*route) for route in list_routes(board.layout) if route[1] not in routes.NOT_READ}
         self.steps: list[str] = []
         self.counts = Counter[str]()
+        self.compared_viewer_counts = Counter[int]()
         self._seconds: dict[str, float] = defaultdict(float)
         self._seed, self._races, self._began, self._next_check = seed, races, time.monotonic(), 0
         # Whether texts or rights have changed since the events last arrived.
@@ -213,7 +214,8 @@ class Run:
     def summary(self) -> str:
         kinds = [f"{name} {count} ({self._seconds[name]:.0f} s)" for name, count in self.counts.most_common()]
         lines = [f"{self.progress_line()}, {self._seconds['checks']:.0f} s of them in checks", ", ".join(kinds)]
-        return "\n".join([*lines, self.cache.summary(), self.streams.summary()])
+        viewers = f"How often each number of viewers was compared: {dict(sorted(self.compared_viewer_counts.items()))}"
+        return "\n".join([*lines, self.cache.summary(), self.streams.summary(), viewers])
 
     def observe(self) -> None:
         """Call it after each change of the model."""
@@ -225,7 +227,7 @@ class Run:
         self.observe()
         self.progress.wait_for_events()
         self.notifications.events_have_arrived()
-        self.streams.after_step()
+        self.streams.after_step()  # A stream may have ended during the wait.
         self.streams.events_have_arrived()
         self.checks.events_have_arrived()
         self.cache.events_have_arrived()
@@ -244,6 +246,7 @@ class Run:
     def check_touched(self) -> None:
         """Read each touched text in a few ways, as readers who may and who may not read it."""
         self.wait_for_events()
+        self._check_ranking()
         club, sample = self.club, self._sample
         for text in self._touched:
             groups = [[person for person in club.readers if club.may_read(person, text) == may] for may in (True, False)]
@@ -260,6 +263,13 @@ class Run:
         active = [person for person in club.people if person.is_active]
         for person in sample.sample(active, min(2, len(active))):
             self.checks.check_notifications(person)
+
+    def _check_ranking(self) -> None:
+        """Staff see the counts of every ranked post."""
+        if posts := self.club.living_posts:
+            visit = Visit(self.club, next(person for person in self.club.people if person.acts_as_staff), posts[0])
+            self.checks.check_route(facts.RANKING, visit)
+            self.compared_viewer_counts.update(post.viewer_count for post in routes.LISTS[facts.RANKING].allowed(visit))
 
     def _check_post(self, post: Post) -> None:
         """Read what a sample would seldom meet: the search as somebody who is shut out, the counts, and the poll."""
@@ -308,7 +318,12 @@ class Run:
         gone = [person for person in club.people if person.has_left][:-1]
         club.people = [person for person in club.people if person not in gone]
 
+    def _wait_for_viewers(self) -> None:
+        self.progress.wait_for_viewers({int(post.id): post.viewer_count for post in self.club.living_posts})
+
     def kill(self, name: str) -> None:
+        if name in ("web", "valkey"):
+            self._wait_for_viewers()
         if name == "web worker":
             # A mail that it is sending would be tried again after two minutes, and might arrive twice.
             self.wait_for_mail()
@@ -341,6 +356,7 @@ class Run:
         return self._backup is not None
 
     def back_up(self) -> None:
+        self._wait_for_viewers()
         self.wait_for_mail()
         self._backup_file.unlink(missing_ok=True)
         self.board.must("backup", str(self._backup_file))
@@ -363,6 +379,8 @@ class Run:
         self.checks.markers.update(*(post.reasons for post in self.club.posts))
         self._browsers.clear()
         self._touched.clear()
+        for post in self.club.posts:
+            post.known_viewers.clear()
         for person in self.club.people:
             self.old_reports[person.key] = list(self.club.reports)
             person.exported.clear()

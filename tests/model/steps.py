@@ -5,8 +5,10 @@ A step picks its people and texts with the random generator that it is given.
 
 import io
 import re
+import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from html import unescape
@@ -18,7 +20,7 @@ from zoneinfo import ZoneInfo
 import pyotp
 from board_cli.services import SERVICES
 from model import corrections, routes
-from model.browser import Browser, Response
+from model.browser import Browser, Connections, Response
 from model.checks import eventually, expect
 from model.club import AUDIENCES, EVERYBODY, MEMBERS, ZONE, Board, Club, Comment, Person, Poll, Post, Report, Upload
 from model.notifications import DECISION
@@ -36,6 +38,8 @@ OPTIONS_MAX = 4
 CODES_MIN = 4
 # None has summer time, in which a typed time can be ambiguous.
 ZONES = (ZONE, "Asia/Kolkata", "Pacific/Honolulu", "UTC")
+# Each IPv4 address is a network of its own. macOS has only one loopback address.
+GUEST_ADDRESSES = ("127.0.0.1",) if sys.platform == "darwin" else ("127.0.0.1", "127.0.0.2")
 # The share of steps in which anybody tries, whether the model allows it or not.
 ANYBODY_TRIES = 0.2
 DECIDED_STATES = {"hide": "hidden", "restore": "hidden", "lock": "locked", "pin": "pinned", "move": "board"}
@@ -544,17 +548,44 @@ class Steps:
             self.run.notifications.mark_read(person, lambda found: found.actor is other, is_sure=False)
         self.run.touch(*(post for post in self.club.living_posts[-3:] if post.writer is other))
 
-    @step(weight=4)
+    @step(weight=7)
     def open_post(self, pick: Random) -> None:
-        """The page marks what it shows as read, unless it has not heard of the notification yet."""
         post = self._post(pick)
-        person = choose(pick, [person for person in self._active() if self.club.may_read(person, post)])
-        response = self.run.browser_of(person).request("web", "GET", f"/a/{post.id}")
-        person.opened.add(post)
-        self.run.log(f"{person.name} opens {post.id} -> {response.status}")
-        self.run.notifications.mark_read(
-            person, lambda found: found.text.post is post and found.key[0] != DECISION, is_sure=False
-        )
+        self._open(post, choose(pick, [person for person in self._active() if self.club.may_read(person, post)]), pick)
+
+    @step(weight=3)
+    def open_post_as_guest(self, pick: Random) -> None:
+        post = choose(pick, [post for post in self.club.living_posts if self.club.may_read(self.club.guest, post)])
+        self._open_as_guest(post, pick.choice(GUEST_ADDRESSES), pick)
+
+    def _open(self, post: Post, person: Person, pick: Random) -> None:
+        """The page marks what it shows as read, unless it has not heard of the notification yet."""
+        if self._view(post, person, self.run.browser_of(person), pick):
+            person.opened.add(post)
+            self.run.notifications.mark_read(
+                person, lambda found: found.text.post is post and found.key[0] != DECISION, is_sure=False
+            )
+
+    def _open_as_guest(self, post: Post, address: str, pick: Random) -> None:
+        with closing(Connections(self.run.board.urls, source=address)) as connections:
+            self._view(post, address, Browser(connections), pick)
+
+    def _view(self, post: Post, viewer: Person | str, browser: Browser, pick: Random) -> bool:
+        """Return whether it was on the page. With each new User-Agent a guest adds a view, but no viewer."""
+        run, on_page = self.run, pick.random() < 0.7
+        method, path = ("GET", f"/a/{post.id}") if on_page else ("POST", f"/v1/articles/{post.id}/views")
+        user_agent = f"Browser/{run.number()}"
+        if post.is_hidden:  # Until its event has arrived, the view would count.
+            run.wait_for_events()
+
+        def view() -> None:
+            response = browser.request("web", method, path, User_Agent=user_agent)
+            run.log(f"{getattr(viewer, 'name', viewer)}: {method} {path} -> {response.status}")
+            expect(response.status in (200, 202), f"the model allows this, but the response is {response}")
+
+        eventually(view)
+        post.view(viewer)
+        return on_page
 
     @step(weight=2)
     def mark_all_read(self, pick: Random) -> None:
@@ -1083,7 +1114,7 @@ class Steps:
         run.cache.require_hits(routes.Visit(self.club, self._staff(pick), post))
 
     def found_club(self, pick: Random) -> None:
-        """Begin with one member of staff, a few members, two polls, and for each audience a board with a picture."""
+        """Begin with one member of staff, a few members, two polls, and for each audience a board with a viewed picture."""
         self.run.steps.append("    1 found_club")
         founder = self.join(self.run.board.must("invite", "--staff"), pick, is_staff=True)
         self.run.progress.wait_for_staff({founder.id})
@@ -1097,4 +1128,10 @@ class Steps:
         for board, names_shown in zip(self.club.boards, (False, True), strict=False):
             self._write_post(board, pick, self._new_poll(pick, names_shown=names_shown), by=pick.choice(self._active()))
             self.run.observe()
+        public, for_members = self.club.posts[:2]
+        for address in GUEST_ADDRESSES * 2:
+            self._open_as_guest(public, address, pick)
+        for person in self._active()[:2] * 2:  # The first is their author.
+            self._open(public, person, pick)
+            self._open(for_members, person, pick)
         self.run.check_touched()

@@ -23,7 +23,7 @@ from model.steps import STEPS, Steps
 from repeats import soak_after
 from running_board import embedded_board
 
-SHORT_STEPS = 100
+SHORT_STEPS = 400
 LONG_STEPS = int(os.environ.get("BOARD_MODEL_STEPS") or 400)
 # The kinds of step in a short run.
 SHORT_RUN_KINDS = STEPS.keys() - {
@@ -65,6 +65,11 @@ PLANTED_CACHE_BUGS = {
         "like",
     ),
 }
+# The index of viewed posts uses the Valkey key that marks open pages, which exists only while a stream is open.
+PLANTED_VIEWERS_BUG = (
+    "from board_web.counting import viewers; usual = viewers.arguments; "
+    "viewers.arguments = lambda *given, usual=usual: (found := usual(*given)) and ['board_web:pages-open', *found[1:]]"
+)
 # Only a bound: a planted fault of the cache is mostly found within ten steps.
 PLANTED_CACHE_STEPS_MAX = 300
 
@@ -86,6 +91,7 @@ def club(
             with run.timed("checks"):
                 run.sweep()
             run.streams.require_deliveries()
+            assert len(run.compared_viewer_counts.keys() - {0}) > 1, "all viewed posts have had the same number of viewers"
             steps.require_cache_hits(Random(f"ending {seed}"))
         except Exception as error:
             error.add_note(
@@ -144,6 +150,16 @@ def test_a_planted_leak_is_found_and_reported_with_the_seed(tmp_path: Path, is_i
     with leak as failure, club(tmp_path, seed=0, races=False, cache_once_in=set(), environment=environment) as steps:
         take_random_steps(steps, SHORT_RUN_KINDS, SHORT_STEPS, seed=0)
     assert "BOARD_SEED=0 failed in step" in failure.value.__notes__[0]
+    print(failure.value)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_viewers_that_are_lost_while_a_page_is_open_are_found(tmp_path: Path) -> None:
+    environment = {"BOARD_VENV": str(environment_with(PLANTED_VIEWERS_BUG, tmp_path / "venv"))}
+    difference = pytest.raises(AssertionError, match=r"/v1/popular\?period=7d gives .* and the model .*'viewer_count': [1-9]")
+    with difference as failure, club(tmp_path, seed=0, races=False, cache_once_in=set(), environment=environment):
+        pass  # The club's first posts are viewed.
     print(failure.value)
 
 
