@@ -110,6 +110,8 @@ class PostList:
     covers: Callable[[Visit, Post], bool] = lambda visit, post: True
     leaves_out_blocked: bool = False
     has_titles: bool = True
+    # Lists have an emptied post only while it has shown comments. The article service knows nothing of comments.
+    has_all_emptied: bool = False
     # Only today's posts with points have to be there.
     is_ranking: bool = False
     # A period has exactly the posts with points, unless they are emptied or imported. The best come first, and then the newest.
@@ -117,6 +119,7 @@ class PostList:
 
     def allowed(self, visit: Visit) -> list[Post]:
         posts = [post for post in visit.club.posts if self.covers(visit, post) and visit.listed(post)]
+        posts = [post for post in posts if post.title or post.shown_comments or self.has_all_emptied]
         if self.is_period:
             posts = [post for post in posts if post.ranked_counts["score"] and post.title and not post.is_imported]
             posts.sort(key=lambda post: (post.ranked_counts["score"], int(post.id)), reverse=True)
@@ -156,8 +159,8 @@ LISTS = {
     "web /popular.atom": PostList(is_ranking=True),
     "web /sitemap.xml": PostList(has_titles=False),
     "web /sitemap-newest.xml": PostList(has_titles=False),
-    "article /v1/articles": PostList(),
-    "article /v1/articles/slice": PostList(),
+    "article /v1/articles": PostList(has_all_emptied=True),
+    "article /v1/articles/slice": PostList(has_all_emptied=True),
     "read-view /v1/articles": PostList(),
     "read-view /v1/writers/{writer_id}/articles": PostList(_by_the_writer),
     "popular /v1/popular": PostList(is_ranking=True),
