@@ -10,16 +10,18 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterator, Set
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from http import HTTPStatus
 from itertools import cycle
 from os.path import commonprefix
 from random import Random
+from zoneinfo import ZoneInfo
 
 from board_rules.reading.lag import BEHIND_MS
 from cached_responses import BYPASS, ENTRY_SECONDS, check_headers, is_hit, part_in_feed
 from model.browser import Browser, Connections, Response
-from model.checks import TEXT_KINDS
-from model.club import MARKER, Club, Person, Post, kind_of
+from model.checks import GRACE_SECONDS, TEXT_KINDS
+from model.club import MARKER, ZONES, Club, Person, Post, kind_of
 from model.routes import Visit
 from running_board import EmbeddedBoard
 from servicekit.outbox.waking import QUIET_SECONDS
@@ -35,6 +37,7 @@ PAGES = ("/a/{article_id}", "/", "/b/{slug}", "/popular")
 FEEDS = ("/feed.atom", "/b/{slug}.atom", "/popular.atom", "/sitemap.xml", "/sitemap-newest.xml")
 ROUTES = (*OF_ONE_POST, *LISTS, *PAGES, *FEEDS)
 OF_WEB = {"/v1/threads/{article_id}", "/v1/home", *PAGES, *FEEDS}
+OF_TODAY = {"/v1/popular", "/v1/home", "/popular.atom"}
 HEADERS = ("Content-Type", "Content-Language", "Content-Security-Policy", "Cache-Control", "Vary", "Location", "X-Version")
 OLD_READS_KEPT, OLD_READS_COMPARED = 30, 3
 CONTEXT_CHARACTERS = 200
@@ -109,12 +112,15 @@ class CacheChecks:
         self._old_reads: deque[Read] = deque(maxlen=OLD_READS_KEPT)
         self._has_background_writes = self._may_lag = False
         self._lost_notes, self._notes_resume_at = 0, 0.0
+        self._new_zone_until = 0.0
         self._seconds = 0.0
         # The token that was last replaced by a new one. Mostly it has been revoked.
         self.former_token = ""
         self.hits = Counter[str]()  # The compared ones, by route.
 
     def before_step(self, name: str) -> None:
+        if "change_name_and_zone" in (self._step, name):
+            self._new_zone_until = time.monotonic() + GRACE_SECONDS
         self._step, self._has_background_writes = name, name in WITH_BACKGROUND_WRITES
         self._may_lag |= name == "kill"
 
@@ -234,7 +240,8 @@ class CacheChecks:
             return False
         after = read.send(**BYPASS)
         if _part_in_feed(before) == _part_in_feed(after) != _part_in_feed(cached):
-            may_be_late = after.status != HTTPStatus.UNAUTHORIZED and self._feed_may_be_late()
+            has_new_day = read.route in OF_TODAY and self._day_may_be_new()
+            may_be_late = after.status != HTTPStatus.UNAUTHORIZED and (has_new_day or self._feed_may_be_late())
             assert may_be_late, _difference(read, cached, after, _part_in_feed)
         if _whole(before) == _whole(after):
             self._require_expiry(read, cached)
@@ -246,6 +253,12 @@ class CacheChecks:
         before, cached, after = read.send(**BYPASS), read.send(), read.send(**BYPASS)
         is_still_stale = _whole(before) == _whole(after) != _whole(cached) == _whole(stale)
         assert not is_still_stale, f"after a second, {_difference(read, cached, after, _whole)}"
+
+    def _day_may_be_new(self) -> bool:
+        """No event says that the site's day has changed, at midnight or with its zone."""
+        times = [datetime.now(ZoneInfo(zone)) for zone in ZONES]
+        is_midnight = any(now.date() != (now - timedelta(seconds=GRACE_SECONDS)).date() for now in times)
+        return is_midnight or time.monotonic() < self._new_zone_until
 
     def _feed_may_be_late(self) -> bool:
         """Return whether a service may show a change that the feed does not have yet."""

@@ -211,16 +211,16 @@ class Checks:
         # A page that ends with a blocked person's post leaves it out, but continues after it. So its id may be the cursor.
         for post in visit.listed(*self.club.posts):
             whole = re.sub(rf'"next_cursor": ?"{post.id}"', "", whole)
-        ids, allowed = self.post_ids.intersection(re.findall(r"\d{10,}", whole)), post_list.allowed(visit)
+        ids, required = self.post_ids.intersection(re.findall(r"\d{10,}", whole)), post_list.allowed(visit)
+        allowed = list(required)
         if route == "web /u/{name}" and reader is visit.text.writer:
             # No list leads to a hidden post, so its writer's own page does.
             allowed += [post for post in self.club.posts if post.writer is reader and self.club.may_read(reader, post)]
         extra = ids - {post.id for post in allowed}
         expect(not extra, f"{where} lists the posts {sorted(extra)} for {reader.name}")
-        required = post_list.required(visit)
         missing = [post.id for post in required if post.id not in ids or (post_list.has_titles and post.title not in whole)]
         expect(not missing, f"{where} does not list the posts {missing} for {reader.name}")
-        if post_list.is_period:
+        if post_list.is_ranking:
             order = sorted(ids, key=whole.index)
             expect(order == [post.id for post in required], f"{where} has the wrong order {order} for {reader.name}")
         if route in routes.WITH_THUMBNAILS:

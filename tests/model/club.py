@@ -8,10 +8,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Any
+from zoneinfo import ZoneInfo
 
 EVERYBODY, MEMBERS, STAFF = AUDIENCES = ("everybody", "members", "staff")
-# The days of popular posts are in this zone, and so is the site until staff choose another.
-ZONE = "Asia/Seoul"
+# The site is in the first zone until staff choose another. None has summer time, in which a typed time can be ambiguous.
+ZONES = ("Asia/Seoul", "Asia/Kolkata", "Pacific/Honolulu", "UTC")
 MARKER = re.compile(r"zq[a-z]+\d+qz")
 
 
@@ -148,8 +149,8 @@ class Post(Text):
     title: str
     # A word that is in the post and all its comments. Responses repeat a query, so no search is for a marker.
     topic: str
-    # None if it was written so close to midnight that the day is not known.
-    day: date | None = None
+    # None for an imported post, which is in no ranking.
+    created_at: datetime | None = None
     is_locked: bool = False
     is_pinned: bool = False
     poll: Poll | None = None
@@ -252,7 +253,7 @@ class Club:
     keeps_comments: bool = False
     # Empty until staff choose one.
     name: str = ""
-    zone: str = ZONE
+    zone: str = ZONES[0]
     guest: Person = field(default_factory=lambda: Person("guest"))
     people: list[Person] = field(default_factory=list)
     boards: list[Board] = field(default_factory=list)
@@ -275,6 +276,13 @@ class Club:
     @property
     def readers(self) -> list[Person]:
         return [self.guest, *self.people]
+
+    @property
+    def today(self) -> date:
+        return datetime.now(ZoneInfo(self.zone)).date()
+
+    def day_of(self, post: Post) -> date | None:
+        return post.created_at and post.created_at.astimezone(ZoneInfo(self.zone)).date()
 
     @property
     def has_anything_private(self) -> bool:

@@ -12,6 +12,7 @@ from model import routes
 from model.club import Post
 from model.routes import Visit
 
+HOME_POPULAR = 5
 Json = dict[str, Any]
 # A function returns what the response says and what the model says. The response is None if the request was refused.
 Comparison = Callable[[Visit, Json | None], tuple[object, object]]
@@ -87,6 +88,12 @@ def _scores(visit: Visit, body: Json | None) -> tuple[object, object]:
     return shown, [(post.id, post.ranked_counts["score"]) for post in routes.LISTS["web /v1/lists/popular"].allowed(visit)]
 
 
+def _popular_at_home(visit: Visit, body: Json | None) -> tuple[object, object]:
+    shown = [(item["article_id"], item["score"]) for item in body["popular"] or []] if body else []
+    posts = routes.LISTS["web /popular/{day}"].allowed(visit)[:HOME_POPULAR]
+    return shown, [(post.id, post.ranked_counts["score"]) for post in posts]
+
+
 def _hits(visit: Visit, body: Json | None) -> tuple[object, object]:
     return body["count"] if body else 0, sum(bool(text.content) for text in visit.listed(visit.post, *visit.post.comments))
 
@@ -141,7 +148,8 @@ COMPARED: dict[str, Comparison] = {
     "article /v1/articles/total": _total_of("article /v1/articles"),
     "read-view /v1/articles": _total_of("read-view /v1/articles"),
     "read-view /v1/writers/{writer_id}/articles": _total_of("read-view /v1/writers/{writer_id}/articles"),
-    RANKING: _ranking_of(RANKING),
+    **{route: _ranking_of(route) for route in routes.LISTS if route.startswith("popular ")},
+    "web /v1/home": _popular_at_home,
     "web /v1/lists/popular": _scores,
     "search /v1/search": _hits,
     "web /manifest.webmanifest": _manifest,

@@ -7,17 +7,12 @@ that, or allow more. A route may be listed again with a query.
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import date, datetime
-from zoneinfo import ZoneInfo
+from datetime import timedelta
 
-from model.club import ZONE, Club, Comment, Person, Post
+from model.club import Club, Comment, Person, Post
 
 # The bell's first page has 30 lines.
 NOTIFICATIONS_ON_A_PAGE = 30
-
-
-def today() -> date:
-    return datetime.now(ZoneInfo(ZONE)).date()
 
 
 @dataclass
@@ -44,7 +39,8 @@ class Visit:
             "slug": post.board.slug,
             "name": text.writer.name,
             "word": post.topic,
-            "day": str(today()),
+            "day": str(self.club.today),
+            "yesterday": str(self.club.today - timedelta(days=1)),
             "topic": "article-topic" if text is post else "comment-topic",
             "partition": str(int(text.id) % 3),
             "group": "notification",
@@ -112,25 +108,17 @@ class PostList:
     has_titles: bool = True
     # Lists have an emptied post only while it has shown comments. The article service knows nothing of comments.
     has_all_emptied: bool = False
-    # Only today's posts with points have to be there.
+    # A ranking has exactly the posts with points, unless they are emptied or imported. The best come first, and then the newest.
     is_ranking: bool = False
-    # A period has exactly the posts with points, unless they are emptied or imported. The best come first, and then the newest.
-    is_period: bool = False
 
     def allowed(self, visit: Visit) -> list[Post]:
         posts = [post for post in visit.club.posts if self.covers(visit, post) and visit.listed(post)]
         posts = [post for post in posts if post.title or post.shown_comments or self.has_all_emptied]
-        if self.is_period:
+        if self.is_ranking:
             posts = [post for post in posts if post.ranked_counts["score"] and post.title and not post.is_imported]
             posts.sort(key=lambda post: (post.ranked_counts["score"], int(post.id)), reverse=True)
         blocked = visit.reader.blocked if self.leaves_out_blocked and visit.reader.is_active else set()
         return [post for post in posts if post.writer not in blocked]
-
-    def required(self, visit: Visit) -> list[Post]:
-        posts = self.allowed(visit)
-        if self.is_period:
-            return posts
-        return [post for post in posts if not self.is_ranking or (post.day == today() and (post.likes or post.shown_comments))]
 
 
 def _on_the_board(visit: Visit, post: Post) -> bool:
@@ -145,26 +133,35 @@ def _on_the_writers_page(visit: Visit, post: Post) -> bool:
     return _by_the_writer(visit, post) and not post.writer.has_left and not post.writer.is_imported
 
 
+def _of_today(visit: Visit, post: Post) -> bool:
+    return visit.club.day_of(post) == visit.club.today
+
+
+def _of_yesterday(visit: Visit, post: Post) -> bool:
+    return visit.club.day_of(post) == visit.club.today - timedelta(days=1)
+
+
 LISTS = {
     "web /": PostList(leaves_out_blocked=True),
     "web /?sort=active": PostList(leaves_out_blocked=True),
     "web /b/{slug}": PostList(_on_the_board, leaves_out_blocked=True),
     "web /u/{name}": PostList(_on_the_writers_page, leaves_out_blocked=True),
-    "web /popular": PostList(leaves_out_blocked=True, is_ranking=True, is_period=True),
-    "web /popular/{day}": PostList(leaves_out_blocked=True, is_ranking=True),
+    "web /popular": PostList(leaves_out_blocked=True, is_ranking=True),
+    "web /popular/{day}": PostList(_of_today, leaves_out_blocked=True, is_ranking=True),
     "web /v1/home": PostList(leaves_out_blocked=True),
-    "web /v1/lists/popular": PostList(leaves_out_blocked=True, is_ranking=True, is_period=True),
+    "web /v1/lists/popular": PostList(leaves_out_blocked=True, is_ranking=True),
     "web /feed.atom": PostList(),
     "web /b/{slug}.atom": PostList(_on_the_board),
-    "web /popular.atom": PostList(is_ranking=True),
+    "web /popular.atom": PostList(_of_today, is_ranking=True),
     "web /sitemap.xml": PostList(has_titles=False),
     "web /sitemap-newest.xml": PostList(has_titles=False),
     "article /v1/articles": PostList(has_all_emptied=True),
     "article /v1/articles/slice": PostList(has_all_emptied=True),
     "read-view /v1/articles": PostList(),
     "read-view /v1/writers/{writer_id}/articles": PostList(_by_the_writer),
-    "popular /v1/popular": PostList(is_ranking=True),
-    "popular /v1/popular?period=7d": PostList(is_ranking=True, is_period=True),
+    "popular /v1/popular": PostList(_of_today, is_ranking=True),
+    "popular /v1/popular?date={yesterday}": PostList(_of_yesterday, is_ranking=True),
+    "popular /v1/popular?period=7d": PostList(is_ranking=True),
 }
 
 

@@ -22,7 +22,7 @@ from board_cli.services import SERVICES
 from model import corrections, routes
 from model.browser import Browser, Connections, Response
 from model.checks import eventually, expect
-from model.club import AUDIENCES, EVERYBODY, MEMBERS, ZONE, Board, Club, Comment, Person, Poll, Post, Report, Upload
+from model.club import AUDIENCES, EVERYBODY, MEMBERS, ZONES, Board, Club, Comment, Person, Poll, Post, Report, Upload
 from model.notifications import DECISION
 from model.run import PASSWORD, Run
 from PIL import Image
@@ -36,8 +36,6 @@ PINS_MAX, REPORTS_PER_MEMBER = 5, 30
 OPTIONS_MAX = 4
 # With so few recovery codes left, the second factor is turned off. No step needs more.
 CODES_MIN = 4
-# None has summer time, in which a typed time can be ambiguous.
-ZONES = (ZONE, "Asia/Kolkata", "Pacific/Honolulu", "UTC")
 # Each IPv4 address is a network of its own. macOS has only one loopback address.
 GUEST_ADDRESSES = ("127.0.0.1",) if sys.platform == "darwin" else ("127.0.0.1", "127.0.0.2")
 # The share of steps in which anybody tries, whether the model allows it or not.
@@ -158,17 +156,23 @@ class Steps:
         run, topic = self.run, self._topic()
         writer, is_allowed = (by, True) if by else self._actor(pick, lambda person: self.club.may_post(person, board))
         texts = {"title": run.marker("title"), "content": run.marker("post")}
-        post = Post(writer=writer, board=board, topic=topic, mentioned=self._mention(pick), day=routes.today(), **texts)
+        post = Post(writer=writer, board=board, topic=topic, mentioned=self._mention(pick), **texts)
         texts["content"] = self._typed(post.content, topic, post.mentioned, None)
         post.poll = poll
         form = f"/b/{board.slug}/new", texts | {"board": board.slug} | (self._poll_fields(poll) if poll else {})
         call = "article", "POST", "articles", texts | {"board_id": board.id} | ({"poll": _poll_json(poll)} if poll else {})
         if response := run.attempt(writer, form, call, is_allowed=is_allowed, pick=pick):
-            post.id, post.day = id_in(response), post.day if post.day == routes.today() else None
+            post.id = id_in(response)
+            post.created_at = self._created_at(post)
             self.club.posts.append(post)
             run.checks.post_ids.add(post.id)
             run.notifications.posted(post)
             run.touch(post)
+
+    def _created_at(self, post: Post) -> datetime:
+        """Near midnight, only the board's own time says on which day a post was written."""
+        listed = self.run.browser_of(post.writer).read("article", f"/v1/writers/{post.writer.id}/articles?page_size=100")
+        return next(datetime.fromisoformat(item["created_at"]) for item in listed.json()["items"] if item["id"] == post.id)
 
     @step(weight=10)
     def write_comment(self, pick: Random) -> None:
