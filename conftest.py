@@ -10,6 +10,8 @@ from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 import playground
 import simulation
 
+pytest_plugins = ["log_guard"]
+
 # A failed assertion in a helper of these suites shows its values, as one in a test does.
 pytest.register_assert_rewrite(
     "browser", "compose", "conformance", "crash", "delivery", "e2e", "kubernetes", "model", "promises", "system", "windows"

@@ -2,13 +2,16 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import log_guard
 import pytest
+from board_cli.processes.log_files import readable
 from board_cli.services import ROOT, SERVICES
 from ordering import run_last_in_file
 from running_board import NO_LIMITS, RunningBoard
@@ -27,14 +30,33 @@ RUNNING = {*BROKERS, "broker-4", "postgres", "valkey", "secrets", "purge", "dril
 COMMAND_TIMEOUT_SECONDS = 1500
 
 
+class ContainerLogs:
+    """Reads what the containers of a project have logged since the last call."""
+
+    def __init__(self, project_name: str) -> None:
+        self._command = ["docker", "compose", "--project-name", project_name, "logs", "--no-color", "--timestamps"]
+        self._seen: set[tuple[str, str]] = set()
+
+    def new_lines(self) -> dict[str, list[str]]:
+        """Return the lines by the name of their service, which all its replicas share."""
+        done = subprocess.run(self._command, capture_output=True, text=True, errors="replace", timeout=300, check=True)
+        lines: dict[str, list[str]] = {}
+        for service, timed_line in re.findall(r"^(\S+)-\d+ +\| (.*)", done.stdout + done.stderr, re.MULTILINE):
+            if (service, timed_line) not in self._seen:
+                self._seen.add((service, timed_line))
+                lines.setdefault(service, []).extend(readable(timed_line.partition(" ")[2]).split("\n"))
+        return lines
+
+
 @dataclass
 class Project:
-    """`docker compose` on our file under a name and ports that nobody else uses."""
+    """`docker compose` on our file under a name and ports that nobody else uses. `log_guard` judges its containers' logs."""
 
     name: str = field(default_factory=lambda: f"board-test-{os.getpid()}")
     ports: dict[str, int] = field(default_factory=lambda: dict(zip(PORTS, free_ports(len(PORTS)), strict=True)))
     # The checkout that has the file.
     root: Path = ROOT
+    _log_watch: log_guard.Watch | None = field(default=None, init=False)
 
     def command(self, *arguments: str) -> list[str]:
         if arguments[0] in ("exec", "logs", "ps"):  # These need no file, so Compose is spared reading it.
@@ -57,6 +79,11 @@ class Project:
 
     def attempt(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
         """Like `run`, but return the finished process whatever its exit status."""
+        if arguments[0] == "down" and self._log_watch:  # Otherwise the lines of the stop would vanish with the containers.
+            self._call(self.command("stop", "--timeout", "15"))
+        if arguments[0] in ("up", "down", "rm"):
+            self._log_watch = self._log_watch or log_guard.watch(self, ContainerLogs(self.name).new_lines)
+            self._log_watch.read()
         return self._call(self.command(*arguments))
 
     def board(self, *arguments: str) -> str:

@@ -42,6 +42,7 @@ class BoardWithExternalValkey(EmbeddedBoard):
 def board_on(valkey_url: str, directory: Path) -> Iterator[EmbeddedBoard]:
     board, log = BoardWithExternalValkey(directory / "data", brokers=1), directory / "up.log"
     board.valkey_url = valkey_url
+    board.log_files.add("supervisor", log)
     command = board.command("up", "--port-base", str(board.layout.port_base), "--brokers", "1")
     with log.open("w") as output, subprocess.Popen(command, env=board.environment, stdout=output, stderr=output) as supervisor:
         try:

@@ -20,10 +20,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import log_guard
 import migrated_databases
 import requests
 from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.processes.log_files import LogReader
 from board_cli.services import ROOT, SERVICES
+from expected_outages import expect_outage
 from tinykraft.testing.ports import claim_all
 from waiting import wait_until
 
@@ -143,8 +146,28 @@ def given_board() -> RunningBoard | None:
     return RunningBoard({service: os.environ[name].rstrip("/") for service, name in names.items()}, bootstrap_servers)
 
 
+class LogFiles:
+    """Reads what is added to the logs in a directory from now on, and to further files, also across their rotations."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._readers = {path: (path.stem, LogReader(path, tail=0)) for path in directory.glob("*.log")}
+
+    def add(self, process: str, path: Path) -> None:
+        """Also read the file to which a test sends the output of a process."""
+        self._readers[path] = (process, LogReader(path))
+
+    def new_lines(self) -> dict[str, list[str]]:
+        for path in set(self._directory.glob("*.log")) - self._readers.keys():
+            self.add(path.stem, path)
+        lines: dict[str, list[str]] = {}
+        for process, reader in self._readers.values():
+            lines.setdefault(process, []).extend(reader.new_lines())
+        return lines
+
+
 class EmbeddedBoard(RunningBoard):
-    """A board that the test itself starts and stops with `./board`, on its own data directory."""
+    """A board that the test itself starts and stops with `./board`, on its own data directory. `log_guard` judges its logs."""
 
     def __init__(
         self, data: Path, *, external_broker: str = "", brokers: int = BROKERS, environment: dict[str, str] | None = None
@@ -156,12 +179,15 @@ class EmbeddedBoard(RunningBoard):
         if external_broker:
             self.environment["BOARD_BOOTSTRAP_SERVERS"] = external_broker
         self._staff_token, self._reuse_token_until = "", 0.0
+        self.log_files = LogFiles(self.layout.log_directory)
+        self._log_watch = log_guard.watch(self, self.log_files.new_lines)
 
     def run(self, command: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
         """Run `./board COMMAND --data … ARGUMENTS` and return the finished process, whatever its exit status."""
         if command == "up":  # the accounts or the keys may be others now
             self._reuse_token_until = 0.0
-        return subprocess.run(
+        self._log_watch.read()  # `up`, `purge` and `reset` empty logs.
+        done = subprocess.run(
             self.command(command, *arguments),
             env=self.environment,
             stdin=subprocess.DEVNULL,
@@ -170,6 +196,8 @@ class EmbeddedBoard(RunningBoard):
             timeout=COMMAND_TIMEOUT_SECONDS,
             check=False,
         )
+        self._log_watch.read()  # After `down`, the directory may be removed.
+        return done
 
     def command(self, command: str, *arguments: str) -> list[str]:
         return [str(ROOT / "board"), command, "--data", str(self.layout.data), *arguments]
@@ -206,6 +234,7 @@ class EmbeddedBoard(RunningBoard):
         return int(self.processes()[name]["pid"])
 
     def kill(self, name: str) -> None:
+        expect_outage(name)
         os.kill(self.pid(name), signal.SIGKILL)
 
     def broker_names(self) -> list[str]:
@@ -218,6 +247,8 @@ class EmbeddedBoard(RunningBoard):
     @contextmanager
     def stopped(self, *names: str) -> Iterator[None]:
         """Pause these processes (SIGSTOP) during the block. They keep their ports and answer nothing."""
+        for name in names:
+            expect_outage(name)
         pids = [self.pid(name) for name in names]
         for pid in pids:
             os.killpg(pid, signal.SIGSTOP)  # A server may have several processes.

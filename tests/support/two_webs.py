@@ -61,6 +61,7 @@ def board_on_postgresql(directory: Path) -> Iterator[EmbeddedBoard]:
         board.server_url = url.rpartition("/")[0]
         # A detached supervisor would be a new program, which has the usual URLs.
         command = board.command("up", "--port-base", str(board.layout.port_base), "--brokers", "1")
+        board.log_files.add("supervisor", log)
         supervisor = stack.enter_context(_running(command, board.environment, log))
         wait_until(lambda: "\nready\n" in log.read_text() or supervisor.poll() is not None, "the board", START_SECONDS)
         assert supervisor.poll() is None, log.read_text()
@@ -77,6 +78,7 @@ def further_web(board: EmbeddedBoard, directory: Path, **variables: str) -> Iter
     # `run` gives a program the running board's settings, and not those of its own environment.
     assignments = [f"{name}={value}" for name, value in variables.items()]
     serving = ("python", "manage.py", "web", "--host", "127.0.0.1", "--port", str(port))
+    board.log_files.add("web", log)
     with _running(board.command("run", "web", "env", *assignments, *serving), board.environment, log) as server:
 
         def is_ready() -> bool:
