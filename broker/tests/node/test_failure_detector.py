@@ -348,7 +348,7 @@ def test_stopped_detector_neither_probes_nor_reports(world: World) -> None:
 
 def test_death_is_logged_once_but_reported_every_time(world: World, caplog: pytest.LogCaptureFixture) -> None:
     """A node that waits for a peer that is down must not log every attempt."""
-    caplog.set_level(logging.WARNING)
+    caplog.set_level(logging.INFO)
 
     def closed() -> None:
         world.die()
@@ -361,3 +361,4 @@ def test_death_is_logged_once_but_reported_every_time(world: World, caplog: pyte
             closed()
     assert len(world.closed) == 7, "the callback is called for every death"
     assert caplog.messages == ["node 2 has closed its connections and accepts no new ones: considered dead"] * 2
+    assert {record.levelname for record in caplog.records} == {"INFO"}, "every orderly stop of a cluster logs this"

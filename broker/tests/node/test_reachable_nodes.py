@@ -61,7 +61,7 @@ def assert_nobody_is_fenced(machines: Machines, caplog: pytest.LogCaptureFixture
 @pytest.mark.parametrize("ports", [PORTS, PORTS[:1], PORTS[1:]], ids=["both", "clients", "controller"])
 def test_broker_at_its_connection_limit_is_not_fenced(ports: tuple[int, ...], caplog: pytest.LogCaptureFixture) -> None:
     """Clients open one connection more than max.connections. The oldest is evicted, and other nodes can always connect."""
-    caplog.set_level(logging.WARNING)
+    caplog.set_level(logging.INFO)
     machines = Machines(max_connections="3")
     machines.start()
     machines.create()
@@ -78,7 +78,7 @@ def test_broker_at_its_connection_limit_is_not_fenced(ports: tuple[int, ...], ca
 @pytest.mark.ci
 @pytest.mark.parametrize("lookup_ms", [100, 1000, 30_000])
 def test_slow_dns_fences_no_broker(machines: Machines, lookup_ms: int, caplog: pytest.LogCaptureFixture) -> None:
-    caplog.set_level(logging.WARNING)
+    caplog.set_level(logging.INFO)
     for machine in machines.up:
         machine.network.lookup_ms = lookup_ms
     assert_nobody_is_fenced(machines, caplog)
@@ -90,7 +90,7 @@ def test_slow_dns_fences_no_broker(machines: Machines, lookup_ms: int, caplog: p
 def test_failing_dns_fences_no_broker(
     machines: Machines, error: socket.gaierror, lookup_ms: int, caplog: pytest.LogCaptureFixture
 ) -> None:
-    caplog.set_level(logging.WARNING)
+    caplog.set_level(logging.INFO)
     for machine in machines.up:
         machine.network.lookup_error, machine.network.lookup_ms = error, lookup_ms
     assert_nobody_is_fenced(machines, caplog)

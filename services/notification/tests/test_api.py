@@ -7,7 +7,10 @@ A notification is "seen" once the member has opened the list, and "read" once th
 the members whose badges are due.
 """
 
+import logging
+import math
 from typing import Any
+from unittest import mock
 
 import pytest
 from board_rules.valkey_names import UNSEEN_COUNTS
@@ -20,6 +23,7 @@ from notification.valkey_names import ALIVE
 from redis import ResponseError
 from service_suite import NOBODY, client_of
 from servicekit.consuming.positions import Progress
+from servicekit.rest.problems import Unavailable
 
 MINJI, JUN, CHULSU = 1, 2, 3
 
@@ -194,6 +198,17 @@ def test_a_key_of_the_wrong_type_is_not_taken_for_lag(board: Any, key: str, ask:
     badges.valkey().rpush(f"notification:{key}", "")
     with pytest.raises(ResponseError, match="WRONGTYPE"):
         ask()
+
+
+def test_waiting_for_the_article_service_is_a_warning_only_after_the_start(board: Any, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO, "notification.badge_updater")
+    updater = BadgeUpdater()
+    for _ in range(2):
+        with mock.patch("notification.badge_updater.lease.scope", side_effect=Unavailable("no answer")):
+            updater._heartbeat_at = -math.inf
+            updater.run_once(set())
+        updater.run_once(set())
+    assert [record.levelname for record in caplog.records if "badges are not" in record.getMessage()] == ["INFO", "WARNING"]
 
 
 def test_a_slow_count_does_not_replace_a_later_one(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -238,6 +238,7 @@ class FailureDetector:
     def _declare_dead(self, node_id: int) -> None:
         if node_id in self._alive:
             del self._alive[node_id]
-            log.warning("node %d has closed its connections and accepts no new ones: considered dead", node_id)
+            # The node may have been stopped on purpose. If it was not, the controller warns when it fences it.
+            log.info("node %d has closed its connections and accepts no new ones: considered dead", node_id)
         self._found_dead_at_ms[node_id] = self._clock.monotonic_ms()
         self._on_closed(node_id)

@@ -6,6 +6,9 @@ import sys
 from datetime import UTC, datetime
 from typing import Any
 
+import pytest
+from django.http import HttpResponse
+from django.utils.log import log_response
 from servicekit.correlation import correlated
 from servicekit.runtime.logs import JsonFormatter
 
@@ -50,3 +53,14 @@ def test_values_of_query_strings_are_left_out() -> None:
     found = formatted(record)
     assert found["message"] == "Referer https://example.org/signup?invitation=…&next=… does not match"
     assert found["exception"] == "ValueError: 'https://example.org/signup?invitation=…&next=…' is wrong"
+
+
+@pytest.mark.parametrize(
+    ("status", "exception", "level"), [(503, None, "INFO"), (502, None, "INFO"), (500, None, "ERROR"), (503, KeyError(), "ERROR")]
+)
+def test_answer_about_an_outage_is_no_error(
+    status: int, exception: Exception | None, level: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.INFO)
+    log_response("answered", response=HttpResponse(status=status), exception=exception)
+    assert [(record.levelname, record.getMessage()) for record in caplog.records] == [(level, "answered")]

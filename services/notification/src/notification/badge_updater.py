@@ -117,7 +117,8 @@ class BadgeUpdater:
             del self._ids_to_compare[: badges.BATCH]
         except (RedisError, Error, Unavailable) as error:  # Unavailable comes from the source of the reading policy.
             if self._last_error is None or is_permanent(error):
-                log_failure(log, error, "badges are not updated")
+                is_starting = isinstance(error, Unavailable) and not self._policy_key  # Workers start before the article service.
+                log_failure(log, error, "badges are not updated", level=logging.INFO if is_starting else logging.WARNING)
             self._last_error = str(error)
             self._heartbeat_at = self._compared_at = -math.inf  # Updates may be lost, so the next round compares all badges.
             connection.close()

@@ -4,11 +4,14 @@ import json
 import logging
 import re
 from datetime import UTC, datetime
+from http import HTTPStatus
 
 from django.http import HttpRequest
 
 from servicekit.correlation import current_id, logged_path
 
+log = logging.getLogger(__name__)
+_OUTAGE_STATUSES = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
 # Secret links have their key in the query. A message may quote such a URL, as Django's does for a Referer that it rejects.
 _QUERY_VALUE = re.compile(r"""([?&][\w.-]+=)[^\s&"']+""")
 
@@ -39,6 +42,19 @@ class PlainFormatter(logging.Formatter):
         if record.exc_info:
             text += "\n" + self.formatException(record.exc_info)
         return _QUERY_VALUE.sub(r"\1…", text)
+
+
+class OutageAnswers(logging.Filter):
+    """Logs an answer of 502, 503 or 504 as information. Django calls it an error, even a health check's during the start.
+
+    Its line names no cause. The code that has met the outage logs that, as a warning.
+    """
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        if record.exc_info or getattr(record, "status_code", None) not in _OUTAGE_STATUSES:
+            return True
+        log.info("%s", _message(record))
+        return False
 
 
 def _time(record: logging.LogRecord) -> str:
