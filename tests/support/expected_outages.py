@@ -9,7 +9,7 @@ from log_guard import expect
 
 def expect_outage(name: str) -> None:
     """Expect what the others log while the process with this name, such as `web worker`, is dead or does not answer."""
-    expect("supervisor", rf"^{name} (died \(killed by SIGKILL|is frozen;|is not ready:)")
+    expect("supervisor", rf"^board: {name} (died \(killed by SIGKILL|is frozen;|is not ready:)")
     if name.startswith("broker"):
         expect_broker_outage()
     elif name == "valkey":

@@ -15,7 +15,7 @@ from fnmatch import fnmatchcase
 
 import pytest
 from log_problems import Problem, find_problems
-from slow_machine import is_caused_by_slowness
+from machine_warnings import is_caused_by_machine
 
 # A process may notice an outage only when a request times out, and by then a later test may have the board.
 LATE_SECONDS = 60.0
@@ -88,7 +88,7 @@ def expect(process: str, pattern: str, *, traceback: bool = False) -> None:
 
 
 def _is_allowed(problem: Problem, allowed: Iterable[Expectation]) -> bool:
-    return is_caused_by_slowness(problem) or any(expectation.covers(problem) for expectation in allowed)
+    return is_caused_by_machine(problem) or any(expectation.covers(problem) for expectation in allowed)
 
 
 def _judge(item: pytest.Item) -> None:

@@ -10,11 +10,11 @@ _PROBLEM = re.compile(
     r"\[?(WARN|WARNING|ERROR|CRITICAL|FATAL|PANIC)\b"
     r"|%[0-4]\|"  # librdkafka writes the levels of syslog, in which 4 is a warning.
     r"|\S.*:\d+: \w*Warning: "  # Python's `warnings`
-    r"|(warning|error|board|CommandError): "
+    r"|(board: )?(warning|error|CommandError): "
     # The supervisor's lines have no level.
-    r"|[\w -]+ (died \(|keeps dying|is frozen;|is not ready:|did not end within)|cannot write "
+    r"|board: .*(died \(|does not start|keeps dying|is frozen;|is not ready:|did not end within|cannot write )"
 )
-_VALKEY_WARNING = "# "
+_VALKEY_WARNING = re.compile(r"# (?!\w+ is now ready to exit)")  # Valkey marks its last line like a warning.
 _TRACEBACK = re.compile(r"[ +]*(Exception Group )?Traceback \(most recent call last\)|Fatal Python error|Exception ignored")
 _OTHER_MESSAGE = re.compile(r"%[5-7]\||(DEBUG|INFO)\b")
 
@@ -42,8 +42,8 @@ def find_problems(process: str, lines: Iterable[str]) -> list[Problem]:
     for line in lines:
         time = _TIME.match(line)
         text = line[time.end() :] if time else line
-        if time and text.startswith(_VALKEY_WARNING):
-            text = f"WARNING {text.removeprefix(_VALKEY_WARNING)}"
+        if time and _VALKEY_WARNING.match(text):
+            text = f"WARNING {text.removeprefix('# ')}"
         if _PROBLEM.match(text) or (_TRACEBACK.match(text) and not (is_in_problem and _takes_traceback(messages[-1]))):
             messages.append([text])
             is_in_problem = True

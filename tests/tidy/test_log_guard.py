@@ -48,8 +48,8 @@ def unexpected(lines: list[str], *, process: str = "web") -> list[str]:
         "/srv/web/models.py:12: RuntimeWarning: received a naive datetime",
         "sys:1: ResourceWarning: unclosed socket",
         "WARNING:  Invalid HTTP request received.",
-        "web worker died (exit status 1); starting it again in 0.5 s",
-        "web did not end within 20 s and was killed",
+        "board: web worker died (exit status 1); starting it again in 0.5 s",
+        "board: web did not end within 20 s and was killed",
         "Fatal Python error: Segmentation fault",
         "Exception ignored in: <function Client.__del__>",
         TRACEBACK[0],
@@ -67,7 +67,8 @@ def test_problem_is_found_in_each_format(line: str) -> None:
         "2026-01-08 15:00:00.123 UTC [71] LOG:  checkpoint starting",
         "71:M 08 Jan 2026 15:00:00.123 * Ready to accept connections",
         "%6|1767884400.123|FAIL|rdkafka#consumer-1| Disconnected while idle",
-        "starting web worker",
+        "board: starting web worker",
+        "71:M 08 Jan 2026 15:00:00.123 # Valkey is now ready to exit, bye bye...",
     ],
 )
 def test_ordinary_line_is_no_problem(line: str) -> None:
@@ -120,7 +121,11 @@ def test_outage_excuses_no_other_error_and_no_traceback(name: str) -> None:
     expected_outages.expect_outage(name)
     assert unexpected([WRONG_TYPE, REFUSED, *TRACEBACK]) == [WRONG_TYPE, REFUSED]
     assert unexpected([REFUSED]) == ([] if name == "valkey" else [REFUSED])
-    died = [f"{name} died (killed by SIGKILL)", f"{name} died (exit status 1)", "search died (killed by SIGKILL)"]
+    died = [
+        f"board: {name} died (killed by SIGKILL)",
+        f"board: {name} died (exit status 1)",
+        "board: search died (killed by SIGKILL)",
+    ]
     assert unexpected(died, process="supervisor") == died[1:]
 
 

@@ -1,0 +1,37 @@
+"""The warnings that a sound board logs because of the machine: it is slow, or it is set up for tests and not for a server.
+
+No test measures speed, so a warning that a wait has run out fails none. A refused connection, a reply that is an error, and a
+traceback are never the machine's fault.
+"""
+
+import re
+
+from log_problems import Problem
+
+# A warning ends with its cause, so these are the clients' words for a time-out, whichever feature has met it.
+_TIMEOUTS = (
+    r"Timeout (reading from|writing to|connecting to)",  # redis-py
+    r"\b(Read|Connect)?TimeoutError\b",  # Python and urllib3
+    r"[Tt]imed out|_TIMED_OUT",  # librdkafka and sockets
+    r"database is locked",  # SQLite has waited for its lock.
+    r"no answer in time|did not respond (in time|within)|has not answered (within|for)|no thread was free",
+)
+# A process has missed its heartbeats, or the renewal of a lease.
+_EXPIRED_SESSIONS = (
+    r"fencing broker \d+: no heartbeat",
+    r"not committed: .*(UNKNOWN_MEMBER_ID|_MEMBER_EPOCH|ILLEGAL_GENERATION|REBALANCE_IN_PROGRESS|ASSIGNMENT_LOST)",
+    r"the article service does not say who may read what",
+)
+# These lack their cause, but follow a warning that has it: web's `no answer: ERROR at URL`, which is judged by itself.
+_CONSEQUENCES = (r"no answer at [A-Z]+ http", r"has not answered lately")
+_PATTERNS = (
+    rf"WARNING .*({'|'.join((*_TIMEOUTS, *_EXPIRED_SESSIONS, *_CONSEQUENCES))})",
+    # librdkafka gives some of its time-outs the level of an error.
+    r"(%[34]\||(WARNING|ERROR) servicekit\.outbox\.librdkafka).*([Tt]imed out|REQTMOUT|SESSTMOUT|MAXPOLL)",
+    r"WARNING WARNING.*(overcommit|somaxconn|Transparent Huge Pages)",  # Valkey's advice on the kernel's settings.
+    r"\S.*: SecurityWarning: You're running the worker with superuser privileges",  # Celery's, because CI runs as root.
+)
+
+
+def is_caused_by_machine(problem: Problem) -> bool:
+    return not problem.has_traceback and any(re.match(pattern, problem.first_line) for pattern in _PATTERNS)
