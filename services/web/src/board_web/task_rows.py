@@ -17,6 +17,7 @@ from django.db import DatabaseError, InterfaceError, models
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.outbox.tasks import enqueue
+from servicekit.rest.problems import Unavailable
 from servicekit.runtime.outages import is_database_outage
 
 log = logging.getLogger(__name__)
@@ -101,7 +102,8 @@ class Kind(Generic[E]):
         try:
             self.work(row)
         except Exception as error:  # noqa: BLE001 - Celery would log a traceback, which could contain personal data
-            log.error("%s, will retry", error if isinstance(error, TryAgain) else f"{self.task} raised {type(error).__name__}")
+            cause = error if isinstance(error, TryAgain) else f"{self.task} raised {type(error).__name__}"
+            log.log(logging.WARNING if isinstance(error, TryAgain | Unavailable) else logging.ERROR, "%s, will retry", cause)
             return pause_after(age), error.failure if isinstance(error, TryAgain) else None
         finally:
             running.reset(token)
