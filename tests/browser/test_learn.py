@@ -14,6 +14,7 @@ from board_lessons.drills import DRILLS
 from browser.accessibility import violations
 from browser.conftest import NewVisitor
 from browser.visitor import PASSWORD
+from expected_outages import expect_drill
 from playwright.sync_api import expect
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
@@ -26,6 +27,7 @@ RUN_MS = 120_000
 
 @pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
 def test_lesson_takes_a_prediction_runs_the_drill_and_explains_the_result(visitor: NewVisitor, script: bool) -> None:
+    expect_drill()
     user = visitor(script=script, width=360)
     user.open("/").get_by_role("button", name="메뉴").click()
     user.page.get_by_role("link", name="Kafka 강의", exact=True).click()

@@ -13,6 +13,7 @@ import log_guard
 import pytest
 from board_cli.processes.log_files import readable
 from board_cli.services import ROOT, SERVICES
+from expected_outages import MISSING_SERVICE
 from ordering import run_last_in_file
 from running_board import NO_LIMITS, RunningBoard
 from tinykraft.testing.ports import free_ports
@@ -56,6 +57,7 @@ class Project:
     ports: dict[str, int] = field(default_factory=lambda: dict(zip(PORTS, free_ports(len(PORTS)), strict=True)))
     # The checkout that has the file.
     root: Path = ROOT
+    is_earlier_release: bool = False  # Its logs are then not judged.
     _log_watch: log_guard.Watch | None = field(default=None, init=False)
 
     def command(self, *arguments: str) -> list[str]:
@@ -79,12 +81,16 @@ class Project:
 
     def attempt(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
         """Like `run`, but return the finished process whatever its exit status."""
-        if arguments[0] == "down" and self._log_watch:  # Otherwise the lines of the stop would vanish with the containers.
+        if arguments[0] not in ("up", "down") or self.is_earlier_release:
+            return self._call(self.command(*arguments))
+        self._log_watch = self._log_watch or log_guard.watch(self, ContainerLogs(self.name).new_lines)
+        self._log_watch.read()  # Both commands remove containers, with their logs.
+        if arguments[0] == "down":
             self._call(self.command("stop", "--timeout", "15"))
-        if arguments[0] in ("up", "down", "rm"):
-            self._log_watch = self._log_watch or log_guard.watch(self, ContainerLogs(self.name).new_lines)
-            self._log_watch.read()
-        return self._call(self.command(*arguments))
+            self._log_watch.read(MISSING_SERVICE)
+        done = self._call(self.command(*arguments))
+        self._log_watch.read(MISSING_SERVICE)
+        return done
 
     def board(self, *arguments: str) -> str:
         """Run a `board` command and return its output."""

@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import log_guard
 import pytest
 import requests
 from board_cli.clients.groups import group_positions
@@ -28,6 +29,7 @@ from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
+from expected_outages import expect_broker_outage, expect_drill, expect_repairs, expect_service_outage
 from getting_started import CLONE, COMPOSE, Shell, commands, use_the_board
 from running_board import RunningBoard
 from tinykraft_cluster.values import Position, total_lag
@@ -173,6 +175,7 @@ def test_local_guest_reads_the_console_but_not_deleted_text(board: RunningBoard)
 
 
 def test_every_lesson_has_its_button_and_one_stops_a_consumer(project: Project) -> None:
+    expect_drill()
     member = new_member(project, "learner")
     wait_until(lambda: lessons_with_a_button(member) == {lesson.drill for lesson in LESSONS}, "all buttons", 120)
     member.send("/learn/5", answer="0")
@@ -212,6 +215,8 @@ def test_the_consoles_buttons_make_a_group_lag_and_catch_up(project: Project, bo
 
 
 def test_docker_sees_a_broker_as_if_it_had_no_parent_process(project: Project, board: RunningBoard) -> None:
+    expect_broker_outage()
+
     def inspect(field: str) -> str:
         command = ["docker", "inspect", "--format", f"{{{{{field}}}}}", f"{project.name}-broker-3-1"]
         return subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout.strip()
@@ -250,6 +255,7 @@ def test_a_frozen_worker_logs_its_stacks_and_is_restarted(project: Project, work
 
 @pytest.mark.ci
 def test_a_service_opens_its_own_database_and_no_other(project: Project) -> None:
+    log_guard.expect("postgres", "permission denied for database|password authentication failed")
     for name in SERVICES_WITH_DATABASE:
         # The only login that works: its own role and database, and no superuser.
         assert project.inside(name, "python3", "-c", TRY_ALL_LOGINS, *SERVICES_WITH_DATABASE) == f"{name} {name} off"
@@ -264,6 +270,7 @@ def test_valkey_is_the_server_of_the_official_image(project: Project) -> None:
 
 @pytest.mark.soak
 def test_corrupted_like_count_is_reported_by_verify_and_repaired(project: Project, board: RunningBoard) -> None:
+    expect_repairs()
     article_id = board.post("거짓 좋아요")["id"]
     board.like(article_id, 1)
 
@@ -295,6 +302,8 @@ def test_no_process_is_root(project: Project) -> None:
 
 @pytest.mark.soak
 def test_end_to_end_suite_passes_under_compose(project: Project, board: RunningBoard, tmp_path: Path) -> None:
+    expect_service_outage()
+    log_guard.expect("*-worker", "dead letter from comment-topic-.*source: a text is needed")
     report = tmp_path / "report.xml"
     names = {f"BOARD_E2E_{SERVICES[name].variable}_URL": url for name, url in board.urls.items()}
     staff_token = project.board("token", "staff", "--staff").strip()
@@ -323,6 +332,7 @@ def test_end_to_end_suite_passes_under_compose(project: Project, board: RunningB
 
 @pytest.mark.soak
 def test_board_keeps_working_while_a_broker_is_killed_and_rejoins(project: Project, board: RunningBoard) -> None:
+    expect_broker_outage()
     wait_until(lambda: in_sync_everywhere(board, [1, 2, 3]), "three replicas in sync", 120)
     with posts_written(board) as ids:
         wait_until(lambda: len(ids) >= POSTS_EACH, "posts before", 120)
@@ -340,6 +350,7 @@ def test_board_keeps_working_while_a_broker_is_killed_and_rejoins(project: Proje
 
 @pytest.mark.soak
 def test_posts_are_accepted_while_all_brokers_are_down(project: Project, board: RunningBoard) -> None:
+    expect_broker_outage()
     project.run("kill", *BROKERS)
     article_id = board.post("브로커 없이")["id"]
     board.like(article_id, 1)

@@ -8,6 +8,7 @@ import subprocess
 import pytest
 from board_cli.drills import boards
 from board_cli.processes.container_parent import PORT
+from expected_outages import expect_drill
 from waiting import wait_until
 
 from .conftest import BROKERS, Project
@@ -20,12 +21,14 @@ SET_MODE = "from board_web.site.current import current; current.change(mode={!r}
 
 @pytest.mark.parametrize("name", boards.under_compose(has_own_brokers=True))
 def test_drill_observes_the_expected_guarantee(project: Project, name: str) -> None:
+    expect_drill()
     project.board("drill", name)
     assert_as_claimed(latest_run(project), name)
 
 
 def kill_drill(project: Project, name: str, moment: str) -> None:
     """Start a drill, and kill its container at the step that has the words `moment`."""
+    expect_drill()
     container = f"{project.name}-killed-drill"
     command = project.command("run", "--rm", "--no-TTY", "--name", container, "board", "drill", name)
     with subprocess.Popen(command, env=project.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as drill:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import pytest
 from board_lessons import tools
 from board_lessons.drills import DRILLS
+from expected_outages import expect_drill
 from waiting import wait_until
 
 from .conftest import BROKERS, Project
@@ -68,6 +69,7 @@ def is_whole(project: Project) -> bool:
 
 def test_every_block_shows_its_claim_and_leaves_the_cluster_whole(brokers: Project) -> None:
     """The blocks run in one test, in the lessons' order, because each finds the topics that the earlier ones have left."""
+    expect_drill()
     for name, drill in DRILLS.items():
         done = brokers.paste(tools.commands(drill, tools.ONLY_DOCKER))
         shown = re.sub("[ \t]+", " ", done.stdout)

@@ -11,6 +11,7 @@ import requests
 from add_a_field import add_the_field
 from board_cli.services import ROOT
 from exercises import TIMEOUT_SECONDS, Reader, do_the_exercises, start_command
+from expected_outages import expect_service_outage
 from getting_started import COMPOSE
 from prerequisites import needs_clone
 from tinykraft.testing.ports import free_ports
@@ -54,6 +55,7 @@ def reader(engine: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[R
 
 def test_the_guides_work_as_printed(reader: Reader) -> None:
     """They are one test, because each builds on the board that the previous one has left."""
+    expect_service_outage()  # Each reload stops a service.
     do_the_exercises(reader, posts=600)
     add_the_field(reader)
     assert {path.stat().st_uid for path in (reader.root / "services").rglob("*")} == {reader.root.stat().st_uid}

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import yaml
 from board_cli.services import ROOT
+from expected_outages import expect_drill
 from peers.earlier import export
 from prerequisites import needs_clone
 from release_history import commit_of, last_release
@@ -39,11 +40,12 @@ def test_post_written_by_the_last_release_survives_the_upgrade(engine: None, tmp
 
 
 def check_upgrade_from(commit: str, tmp_path: Path, *, has_accounts: bool) -> None:
+    expect_drill()
     export(commit, tmp_path)
     (tmp_path / "today").mkdir()
     today = Project(root=clone_as_on_windows(tmp_path / "today", mode=0o644))
     # The same project name, ports and volumes, with the old checkout's file.
-    earlier, board = replace(today, root=tmp_path), today.addresses()
+    earlier, board = replace(today, root=tmp_path, is_earlier_release=True), today.addresses()
     try:
         earlier.run("up", "--build", "--wait")
         if has_accounts:  # The token names the writer.

@@ -14,12 +14,14 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import log_guard
 import pytest
 import requests
 from board_cli.sample.ledger import Entry, Ledger
 from board_cli.services import GROUPS
 from board_events.topics import ARTICLE_TOPIC, PARTITIONS, TOPICS
 from confluent_kafka import Consumer, Message, Producer, TopicPartition
+from expected_outages import expect_service_outage
 from running_board import EmbeddedBoard, embedded_board
 from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.runtime.crash_points import CRASH_AT, CRASH_MARK, POINTS
@@ -161,6 +163,8 @@ def restarts(board: EmbeddedBoard) -> int:
 def test_crash_at_the_point_loses_and_duplicates_nothing(
     board: EmbeddedBoard, crash_switch: CrashSwitch, author: Author, way: str
 ) -> None:
+    expect_service_outage()
+    log_guard.expect("supervisor", r"died \(killed by SIGKILL\)")
     point = way.partition(" ")[0]
     before = author.some_of_everything()
     restarts_before = restarts(board)

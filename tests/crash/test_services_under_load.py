@@ -15,6 +15,7 @@ import pytest
 from board_cli.clients.groups import wait_for_groups
 from board_cli.sample.ledger import read_ledgers
 from board_cli.services import GROUPS, SERVICES
+from expected_outages import expect_broker_outage, expect_service_outage, expect_valkey_outage
 from redis import Redis
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board
 from waiting import TIMEOUT_SECONDS, wait_until
@@ -154,6 +155,9 @@ def test_posts_are_accepted_while_the_brokers_are_paused_and_appear_later(board:
 
 def test_board_recovers_when_all_processes_are_killed_at_once(board: EmbeddedBoard) -> None:
     """Killing the supervisor also kills all of its children."""
+    expect_broker_outage()
+    expect_valkey_outage()
+    expect_service_outage()
     with load(board, to_the_end=False):
         os.kill(board.supervisor_pid(), signal.SIGKILL)
     board.up()

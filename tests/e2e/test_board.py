@@ -16,6 +16,7 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Any
 
+import log_guard
 import pytest
 import requests
 from board_cli.clients.groups import group_positions, wait_for_groups
@@ -262,6 +263,7 @@ def test_events_of_one_article_are_in_one_partition_in_their_order(board: Runnin
 
 def test_invalid_event_becomes_a_dead_letter_and_consumers_continue(board: RunningBoard) -> None:
     """Produces a known event type with an invalid body, and an unknown type. Only the first is a dead letter."""
+    log_guard.expect("*-worker", "dead letter from comment-topic-.*source: a text is needed")
     article_id = board.post()["id"]
     mark = f"e2e-{uuid.uuid4()}"
     envelope = {"specversion": "1.0", "id": mark, "subject": article_id, "data": {}}

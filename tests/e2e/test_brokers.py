@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
+import log_guard
 import pytest
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.membership import Membership
@@ -17,6 +18,7 @@ from board_cli.deployment.state import require_running
 from board_cli.drills import drill_lock
 from board_cli.scaling.running import RunningCluster
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
+from expected_outages import expect_broker_outage, expect_drill
 from running_board import EmbeddedBoard, embedded_board, given_board
 from tinykraft_cluster.values import Cluster
 from waiting import wait_until
@@ -85,6 +87,8 @@ def test_secured_board_grows_from_one_broker_to_three_and_survives_losing_the_fi
 
 @pytest.mark.soak
 def test_all_original_brokers_are_replaced_although_the_commands_are_killed(tmp_path: Path) -> None:
+    expect_broker_outage()
+    log_guard.expect("broker*", "started on an empty directory|has not recorded this node as a voter")
     # For each original broker, the stage at which its removal is killed.
     moments: dict[int, Callable[[Membership], object]] = {
         1: lambda now: now.is_dynamic,
@@ -121,6 +125,7 @@ def test_all_original_brokers_are_replaced_although_the_commands_are_killed(tmp_
 
 @pytest.mark.soak
 def test_the_broker_of_a_killed_drill_is_removed(tmp_path: Path) -> None:
+    expect_drill()
     with embedded_board(tmp_path) as board:
 
         def has_replicas(now: Membership) -> bool:

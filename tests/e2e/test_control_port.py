@@ -14,8 +14,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import log_guard
 import pytest
 import requests
+from expected_outages import expect_drill, expect_valkey_outage
 from running_board import EmbeddedBoard, given_board
 from waiting import wait_until
 
@@ -47,6 +49,9 @@ def board(verified_board: EmbeddedBoard) -> EmbeddedBoard:
 @contextmanager
 def broken(board: EmbeddedBoard) -> Iterator["subprocess.Popen[str]"]:
     """Run the BREAK script, and yield its process once the faults are in place."""
+    expect_drill()
+    expect_valkey_outage()
+    log_guard.expect("supervisor", r"died \(killed by SIGKILL\)")
     command = [sys.executable, "-c", BREAK, str(board.layout.data)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as drill:
         try:

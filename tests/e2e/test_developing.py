@@ -13,9 +13,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import log_guard
 import pytest
 import requests
 from board_cli.services import ROOT
+from expected_outages import expect_service_outage
 from running_board import ANSWER_TIMEOUT_SECONDS
 from source_copy import SourceCopy
 from waiting import wait_until
@@ -49,6 +51,7 @@ def output(copy: SourceCopy) -> str:
 
 def save(copy: SourceCopy, path: Path, text: str) -> None:
     """Save by renaming, and keep the file's time, so that its bytecode looks current. Return once the reload has begun."""
+    expect_service_outage()  # The reload stops services.
     reloads = output(copy).count("; reloading ")
     state_written = copy.layout.state_file.stat().st_mtime_ns
     temporary = path.with_suffix(".tmp")
@@ -118,6 +121,8 @@ def test_a_preloaded_library_is_reloaded_in_every_service(copy: SourceCopy) -> N
 
 
 def test_a_syntax_error_is_shown_and_the_next_save_loses_no_event(copy: SourceCopy) -> None:
+    log_guard.expect("*", "SyntaxError", traceback=True)
+    log_guard.expect("supervisor", "word-count worker does not start")
     with edited(copy, f"{SOURCE}/consumers.py", COUNTING, "    words = = len("):
         wait_until(lambda: f"{WORKER} does not start" in output(copy), "the failed start")
         assert "words = = len(" in output(copy)
@@ -128,6 +133,7 @@ def test_a_syntax_error_is_shown_and_the_next_save_loses_no_event(copy: SourceCo
 
 
 def test_leaving_a_branch_with_a_higher_shape_shows_the_cause_and_the_cure(copy: SourceCopy) -> None:
+    log_guard.expect("popular*", "built by a newer release")
     path = copy.root / "services/popular/src/popular/projection.py"
     original = path.read_text("utf-8")
     save(copy, path, original.replace("\nSHAPE = ", "\nSHAPE = 1 + "))
@@ -164,6 +170,9 @@ def test_templates_and_styles_show_at_once(copy: SourceCopy) -> None:
 
 
 def test_only_a_browser_on_this_machine_gets_debug_pages(copy: SourceCopy) -> None:
+    log_guard.expect("word-count", "ZeroDivisionError", traceback=True)
+    log_guard.expect("web", "TemplateSyntaxError", traceback=True)
+    log_guard.expect("*", "DisallowedHost|Invalid HTTP_HOST", traceback=True)
     with edited(copy, f"{SOURCE}/api.py", "    newest =", "    1 / 0\n    newest ="):
         copy.wait_ready()
         assert "ZeroDivisionError" in copy.ask(SERVICE, "GET", "articles", headers=BROWSER).text

@@ -14,6 +14,7 @@ from board_cli.clients.groups import group_positions
 from board_cli.services import ROOT
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from expected_outages import expect_drill
 from running_board import embedded_board
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
@@ -95,6 +96,7 @@ def test_the_writer_keeps_each_key_in_one_partition_and_can_run_again() -> None:
 @pytest.mark.soak
 @pytest.mark.timeout(900)
 def test_a_learners_groups_and_topic_block_no_command(tmp_path: Path) -> None:
+    expect_drill()
     with embedded_board(tmp_path / "data") as board:
         servers = board.bootstrap_servers
         admin = AdminClient({"bootstrap.servers": servers})

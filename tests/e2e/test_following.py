@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import log_guard
 import pytest
 import requests
 from e2e.test_notifications import PASSWORD, Member
@@ -82,6 +83,7 @@ def test_a_follower_gets_mail_and_staff_hear_of_a_report(club: EmbeddedBoard, se
 def test_post_moved_from_a_staff_board_is_mailed_after_a_quota_error_and_applicants_get_mail(
     club: EmbeddedBoard, server: MailServer
 ) -> None:
+    log_guard.expect("web-worker", "Daily user sending limit exceeded|is refusing mail|has taken none of")
     minji, jun, colleague = follower(club, server), Member(club), Member(club)
     for member in (colleague, jun):
         club.must("staff", member.name)

@@ -15,6 +15,7 @@ import pytest
 from board_cli.clients import queues
 from board_cli.services import SERVICES
 from confluent_kafka.admin import AdminClient
+from expected_outages import expect_repairs
 from redis import Redis
 from repeats import soak_after
 from running_board import EmbeddedBoard
@@ -30,6 +31,7 @@ pytestmark = [pytest.mark.ci, pytest.mark.timeout(300)]
 
 @pytest.mark.parametrize("kind", soak_after(1, ["own_board", "apache_kafka_board"]))
 def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, request: pytest.FixtureRequest) -> None:
+    expect_repairs()
     board: EmbeddedBoard = request.getfixturevalue(kind)
     article_id = board.post("거짓 좋아요")["id"]  # "False likes"
     for user in range(20):

@@ -20,6 +20,7 @@ from board_cli.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
 from confluent_kafka import OFFSET_END, TopicPartition
 from confluent_kafka.admin import AdminClient
+from expected_outages import expect_damaged_log, expect_lost_data
 from log_faults import noticed
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
@@ -105,6 +106,7 @@ def rebuild(board: EmbeddedBoard, name: str) -> "subprocess.CompletedProcess[str
 def test_lost_or_outdated_store_is_reported_and_repaired(
     board: EmbeddedBoard, tmp_path: Path, how: str, stores: str, who: set[str], message: str
 ) -> None:
+    expect_lost_data()
     if how == "older":
         board.down()
         for directory in directories(board, stores):
@@ -152,6 +154,8 @@ def repair(board: EmbeddedBoard, who: set[str], message: str, good: dict[str, An
 
 
 def test_up_and_verify_say_how_to_repair_a_damaged_log(tmp_path: Path) -> None:
+    expect_lost_data()
+    expect_damaged_log()
     with embedded_board(tmp_path, brokers=1) as board:
         board.must("seed", "--small")
         board.down()
@@ -168,6 +172,7 @@ def test_up_and_verify_say_how_to_repair_a_damaged_log(tmp_path: Path) -> None:
 
 
 def test_truncated_log_and_outdated_database_are_repaired_on_apache_kafka(apache_kafka_board: EmbeddedBoard) -> None:
+    expect_lost_data()
     board = apache_kafka_board
     write(board)
     before = shown(board)

@@ -10,6 +10,7 @@ import os
 import re
 from pathlib import Path
 
+import log_guard
 import pytest
 import requests
 from board_cli.drills import drill_lock
@@ -54,6 +55,7 @@ def test_the_machines_valkey_runs_and_status_names_it(board):
 
 
 def test_full_logs_are_rotated_and_their_processes_keep_writing(board):
+    log_guard.expect("valkey", "after the rotation")
     logs = [board.layout.log_file(name) for name in ("supervisor", "valkey", "broker-1", "web")]
     for log in logs:
         with log.open("a") as file:

@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+import log_guard
 import pytest
 from board_cli.services import ROOT, SERVICES
 from own_checkout import OwnCheckout
@@ -106,6 +107,8 @@ def hide_and_delete(board: Board) -> None:
 
 
 def test_a_broken_handler_is_named_and_blocks_only_the_purge(tmp_path: Path) -> None:
+    log_guard.expect("word-count-worker", "KeyError: 'contnet'", traceback=True)
+    log_guard.expect("word-count-worker", r"KeyError\('contnet'\)|in a row became dead letters")
     checkout = OwnCheckout(tmp_path / "checkout")
     checkout.must("new-service", NAME)
     handler = checkout.root / f"services/{NAME}/src/word_count/consumers.py"

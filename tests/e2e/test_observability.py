@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler
 from typing import Any
 
+import log_guard
 import pytest
 import requests
 import yaml
@@ -161,6 +162,7 @@ def test_the_outbox_ages_while_the_broker_is_stopped(observed: EmbeddedBoard) ->
 
 
 def test_lag_grows_while_a_consumer_is_stuck_and_a_dead_letter_is_counted(observed: EmbeddedBoard) -> None:
+    log_guard.expect("*-worker", "dead letter from article-topic-")
     wait_until(lambda: total(observed, "popular worker", "board_consumer_lag") == 0, "no lag")
     assert total(observed, "search worker", "board_dead_letters_total") == 0
     producer = Producer({"bootstrap.servers": observed.bootstrap_servers})

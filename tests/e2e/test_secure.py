@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
+import log_guard
 import pytest
 import requests
 from board_cli.services import GROUPS, SERVICES, TOPICS, dead_letter_topics
@@ -140,6 +141,8 @@ def allow(operator: AdminClient, kind: str, names: list[str], *operations: str) 
 def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
     managed: tuple[str, AdminClient], tmp_path: Path
 ) -> None:
+    log_guard.expect("*", "[Aa]uthentication fail|[Aa]uthorization failed|cannot log in|ACLs are missing")
+    log_guard.expect("*", "tasks run without share groups")
     address, operator = managed
     topics = [NewTopic(name, 3, 1, config={"retention.ms": "-1"}) for name in (*TOPICS, *dead_letter_topics())]
     for future in operator.create_topics([*topics, *(NewTopic(name, 1, 1) for name in QUEUES)]).values():

@@ -12,8 +12,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import log_guard
 import pytest
 from board_rules.reading.lease import RETRY_SECONDS
+from expected_outages import expect_valkey_outage
 from peers.valkey import replicate, sentinel, valkey
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
@@ -63,6 +65,8 @@ def listed(board: EmbeddedBoard, headers: dict[str, str] | None = None) -> set[s
 def test_board_keeps_working_and_private_posts_stay_hidden_after_a_lossy_failover(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
+    expect_valkey_outage()
+    log_guard.expect("*", "No master found|The previous master is now a slave|You can't write against a read only replica")
     directory = tmp_path_factory.mktemp
     with valkey(directory("primary")) as primary, valkey(directory("replica")) as second, second.client() as replica:
         replicate(replica, primary)

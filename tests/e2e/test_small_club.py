@@ -12,6 +12,7 @@ from board_cli.deployment.state import require_running
 from board_cli.drills import drill_lock
 from board_cli.scaling.running import RunningCluster
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
+from expected_outages import expect_damaged_log, expect_lost_data
 from running_board import given_board
 from small_club import SmallClub, small_club
 from tinykraft_cluster.values import Cluster
@@ -50,6 +51,8 @@ def post_arrives(board: SmallClub) -> None:
 
 
 def test_damaged_log_file_is_reported_and_repaired_and_a_backup_restores_with_one_broker(tmp_path: Path) -> None:
+    expect_lost_data()
+    expect_damaged_log()
     with small_club(tmp_path / "data") as board:
         assert board.printed.count(NOTICE) == 1
         for _ in range(30):

@@ -9,9 +9,11 @@ import subprocess
 import zipfile
 from pathlib import Path
 
+import log_guard
 import pytest
 import requests
 from board_cli.installation import tinykraft
+from expected_outages import expect_mail_outage
 from mail_server import MailServer
 from running_board import EmbeddedBoard, embedded_board, given_board
 from tinykraft.testing import Cluster
@@ -43,6 +45,7 @@ class Member:
 
 def request_mail_during_outage(board: EmbeddedBoard) -> Member:
     """Request a password reset mail while the mail server is down."""
+    expect_mail_outage()
     member, log = Member(board), board.layout.log_directory / "web-worker.log"
     member.send("/signup", name=NAME, password=PASSWORD, email=ADDRESS)
     member.send("/forgot", name_or_email=ADDRESS)
@@ -93,6 +96,7 @@ def test_queued_mail_survives_a_backup_and_restore(tmp_path: Path) -> None:
 
 @pytest.mark.soak
 def test_mail_jobs_and_purge_work_on_a_cluster_without_share_groups(tmp_path: Path) -> None:
+    log_guard.expect("*", "tasks run without share groups")
     server = MailServer()
     with Cluster(1, {"log.retention.check.interval.ms": "1000"}) as cluster:
         turn_off_share_groups(cluster)

@@ -17,6 +17,7 @@ from board_cli.clients.groups import wait_for_groups
 from board_cli.sample.ledger import Entry, Ledger
 from board_cli.services import GROUPS, SERVICES
 from board_cli.upkeep.republishing import follow
+from expected_outages import expect_lost_data, expect_repairs
 from log_faults import noticed
 from redis import Redis
 from running_board import EmbeddedBoard, given_board
@@ -123,6 +124,7 @@ def changed_row(board: EmbeddedBoard, article_id: str, statement: str) -> Iterat
 @pytest.mark.ci
 def test_wrong_values_in_valkey_are_found(board: EmbeddedBoard, valkey: "Redis") -> None:
     """The fallback to the article service still shows the missing article, but `X-Source` reveals it."""
+    expect_repairs()
     liked, missing = board.post()["id"], board.post()["id"]
     board.like(liked, 1)
     wait_until_projected(board, liked, likes=1)
@@ -144,6 +146,7 @@ def test_wrong_values_in_valkey_are_found(board: EmbeddedBoard, valkey: "Redis")
 
 def test_a_lost_like_a_lost_article_and_a_change_without_its_event_are_found(board: EmbeddedBoard) -> None:
     """The projection and the log agree with each other, not with the origin or the ledger."""
+    expect_repairs()
     unliked, lost, edited = (wait_until_projected(board, board.post()["id"]) for _ in range(3))
     user_id, _ = board.person(77)
     with (
@@ -175,6 +178,7 @@ def test_corrupted_search_index_is_reported_and_repaired_by_a_rebuild(board: Emb
 
 def test_database_restored_from_an_older_copy_is_reported_and_repaired(board: EmbeddedBoard) -> None:
     """The database is restored while the board runs, as PostgreSQL would allow. `./board republish` then corrects the log."""
+    expect_lost_data()
     edited = wait_until_projected(board, board.post("before")["id"])
     path = board.layout.database_file(SERVICES["article"])
     with closing(sqlite3.connect(path, timeout=30)) as database, closing(sqlite3.connect(":memory:")) as copy:
@@ -196,6 +200,7 @@ def test_database_restored_from_an_older_copy_is_reported_and_repaired(board: Em
 
 def test_events_that_were_marked_as_sent_but_lost_are_reported_and_repaired(board: EmbeddedBoard) -> None:
     """This is what the upgrade notes advise. A trigger marks each new event as sent, so that it never reaches Kafka."""
+    expect_repairs()
     edited, deleted = (wait_until_projected(board, board.post("before")["id"]) for _ in range(2))
     with closing(sqlite3.connect(board.layout.database_file(SERVICES["article"]), timeout=30)) as database:
         mark_as_sent = "UPDATE outbox_event SET sent_at = created_at WHERE id = NEW.id"

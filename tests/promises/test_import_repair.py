@@ -59,6 +59,7 @@ def test_import_repairs_the_texts_of_1_0_0_and_keeps_what_members_did(tmp_path):
             board.comment(before["Odp: Dues"]["id"])
             board.made("article", "DELETE", f"articles/{before['Mistake']['id']}", headers=staff)
             run_release("down")
+            board.log_files.new_lines()  # What that release has logged is not judged.
 
             board.up()
             assert "moved to the right thread: 2" in board.must("import", "--dry-run", *arguments)

@@ -1,30 +1,74 @@
 """What a board logs during each kind of outage. A test that causes one calls its function; `kill` and `stopped` do so for it.
 
 The patterns name the cause, such as a refused connection to Valkey, and not the features that report it. So another error
-of the same feature still fails the test, as does any traceback.
+of the same feature still fails the test, as does any traceback. The time-outs of a pause are in `machine_warnings`.
 """
 
-from log_guard import expect
+from log_guard import Expectation, expect
+
+# Services start and stop side by side, so work that is under way then may also find another service missing.
+MISSING_SERVICE = Expectation(
+    "*",
+    r"(no answer|the origin does not answer): (NewConnectionError|ProtocolError)"
+    r"|answered 502: the service \S+ does not answer( \[|$)"
+    r"|did not send its OpenAPI document: .*Connection (refused|aborted)",
+)
 
 
 def expect_outage(name: str) -> None:
-    """Expect what the others log while the process with this name, such as `web worker`, is dead or does not answer."""
-    expect("supervisor", rf"^board: {name} (died \(killed by SIGKILL|is frozen;|is not ready:)")
+    """Expect what is logged while the process with this name, such as `web worker`, is stopped, killed or paused."""
+    expect("supervisor", rf"^board: {name} (died \(killed by SIGKILL\)|is frozen;)")
     if name.startswith("broker"):
         expect_broker_outage()
     elif name == "valkey":
         expect_valkey_outage()
-    elif " " not in name:
+    elif not name.endswith(("worker", "jobs")):
         expect_service_outage()
 
 
 def expect_broker_outage() -> None:
-    expect("broker*", r"considered dead|fencing broker \d+")
+    expect("broker*", r"fencing broker \d+: its connections have ended|waiting for an active controller")
+    expect("broker*", r"is already registered; waiting|broker epoch \d+ is stale|truncated \d+ bytes after offset")
+    # librdkafka, and then our own clients.
+    expect("*", r"Connect to \S+ failed|Disconnected|brokers are down|Connection (reset by peer|refused)|Broken pipe")
+    expect("*", r"_TRANSPORT|transport failure|_ALL_BROKERS_DOWN|_WAIT_COORD|Failed to acquire idempotence PID")
+    expect("*", r"Broker: (Not leader|Not coordinator|Leader not available|Coordinator|Not enough in-sync)")
+    expect("*", r"keeps trying: .*(has no leader|the cluster is starting|closed the connection)")
+    expect("web*", r"a part of the page is missing: .*(does not answer|no broker)|the queue \S+ cannot be counted")
 
 
 def expect_valkey_outage() -> None:
-    expect("*", r"Error \d+ connecting to|Connection closed by server|Error while reading from|is loading the dataset")
+    expect("*", r"Error \d+ (connecting to|while writing to socket)|Connection closed by server|Error while reading from")
+    expect("*", r"is loading the dataset in memory")
 
 
 def expect_service_outage() -> None:
-    expect("*", r"(no answer|does not answer): (NewConnectionError|ProtocolError)")
+    expect(MISSING_SERVICE.process, MISSING_SERVICE.pattern)
+
+
+def expect_drill() -> None:
+    """Drills kill, pause and add brokers, and stop popular's worker, which is a part of `popular` in low-memory mode."""
+    expect_broker_outage()
+    expect_service_outage()
+    expect("broker*", r"\(tinykraft\.risks\)$")  # They also create topics with risky settings, such as one replica.
+
+
+def expect_mail_outage() -> None:
+    expect("web*", r"was not sent through .*; check scheme, host and port")
+
+
+def expect_repairs() -> None:
+    """The periodic comparison finds that a projection differs from its origin."""
+    for service in ("popular*", "read-view*"):
+        expect(service, r"comparing: repaired: ")
+
+
+def expect_lost_data() -> None:
+    """The log, a database or Valkey is empty or older than the others."""
+    expect("*", r"Run `board republish`|then run `board republish`|has lost its database")
+    expect("*", r"is read from its beginning|records of \S+ are lost|was replaced, or this is another|everything is read again")
+    expect_repairs()
+
+
+def expect_damaged_log() -> None:
+    expect("broker*", r"truncated \d+ bytes after offset|failed to read .*other partitions are not affected")

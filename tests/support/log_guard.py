@@ -48,11 +48,11 @@ class Watch:
         self._problems: list[Problem] = []
         self._late_until: dict[Expectation, float] = {}
 
-    def read(self) -> None:
-        """Read the new lines. Call this before anything empties or removes the logs."""
+    def read(self, *excused: Expectation) -> None:
+        """Read the new lines, to which alone `excused` applies. Call this before anything empties or removes the logs."""
         with self._lock:
             for process, lines in self._read_lines().items():
-                self._problems += find_problems(process, lines)
+                self._problems += [problem for problem in find_problems(process, lines) if not _is_allowed(problem, excused)]
 
     def take_unexpected(self, expected: set[Expectation], test_began_at: float) -> list[Problem]:
         self.read()

@@ -26,7 +26,7 @@ import requests
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.processes.log_files import LogReader
 from board_cli.services import ROOT, SERVICES
-from expected_outages import expect_outage
+from expected_outages import MISSING_SERVICE, expect_drill, expect_outage
 from tinykraft.testing.ports import claim_all
 from waiting import wait_until
 
@@ -186,6 +186,11 @@ class EmbeddedBoard(RunningBoard):
         """Run `./board COMMAND --data … ARGUMENTS` and return the finished process, whatever its exit status."""
         if command == "up":  # the accounts or the keys may be others now
             self._reuse_token_until = 0.0
+        elif command == "drill":
+            expect_drill()
+        elif command in ("stop", "restart"):
+            for name in arguments:
+                expect_outage(name)
         self._log_watch.read()  # `up`, `purge` and `reset` empty logs.
         done = subprocess.run(
             self.command(command, *arguments),
@@ -196,7 +201,8 @@ class EmbeddedBoard(RunningBoard):
             timeout=COMMAND_TIMEOUT_SECONDS,
             check=False,
         )
-        self._log_watch.read()  # After `down`, the directory may be removed.
+        if command in ("up", "down"):
+            self._log_watch.read(MISSING_SERVICE)
         return done
 
     def command(self, command: str, *arguments: str) -> list[str]:

@@ -135,6 +135,12 @@ def test_slow_machine_excuses_only_the_warning_of_a_timeout() -> None:
     assert unexpected([error, REFUSED, WRONG_TYPE, TIMEOUT, *TRACEBACK]) == [error, REFUSED, WRONG_TYPE, TIMEOUT]
 
 
+def test_excuse_of_a_start_ends_with_it() -> None:
+    watch = Watch(unexpected, lambda: {"web": [REFUSED]})
+    watch.read(Expectation("web", "Error 111"))
+    assert watch.take_unexpected(set(), 0) == [Problem("web", REFUSED)]
+
+
 def test_lines_of_an_outage_may_come_late_but_not_for_ever() -> None:
     watch = Watch(unexpected, lambda: {"web": [REFUSED]})
     watch.allow_late({Expectation("web", "Error 111")}, until=100)
