@@ -240,6 +240,7 @@ def test_frame_timeout_does_not_count_while_reading_is_paused(node: Node, client
 
 
 def test_idle_client_is_disconnected(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO")
     with running(connections_max_idle_ms="30000") as node:
         node.topic("t")
         idle, busy, waits = Client(node), Client(node), Client(node)
@@ -248,7 +249,7 @@ def test_idle_client_is_disconnected(caplog: pytest.LogCaptureFixture) -> None:
         busy.feed(metadata(1))
         node.pass_time(12_000)
         assert (idle.transport.aborted, busy.transport.aborted, waits.transport.aborted) == (True, False, False)
-        assert "connections.max.idle.ms" in caplog.text
+        assert [record.levelname for record in caplog.records if "connections.max.idle.ms" in record.message] == ["INFO"]
 
 
 @pytest.mark.parametrize("request_of_a_node", [EnvelopeRequest(), ControllerRegistrationRequest()])

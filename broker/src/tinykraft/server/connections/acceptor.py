@@ -133,6 +133,9 @@ class Acceptor:
             elif connection.is_peer or connection.awaits_response:
                 continue
             elif now - connection.last_active_ms > self.config.connections_max_idle_ms:
-                connection.abort(f"client was idle for connections.max.idle.ms={self.config.connections_max_idle_ms}")
+                # This is no warning, because clients keep connections that they rarely need.
+                text = "closing the connection from %s on %s: client was idle for connections.max.idle.ms=%d"
+                log.info(text, connection.client_host, connection.listener_name, self.config.connections_max_idle_ms)
+                connection.drop()
         if self.listeners:
             self.clock.call_at(next_tick_ms(self.clock, SWEEP_MS), self._sweep)
