@@ -165,6 +165,9 @@ def test_crash_at_the_point_loses_and_duplicates_nothing(
 ) -> None:
     expect_service_outage()
     log_guard.expect("supervisor", r"died \(killed by SIGKILL\)")
+    log_guard.expect("*", r"CommandError: the server's process \d+ has ended with the status -9")
+    if TRIGGERS[way] is send_garbage:
+        log_guard.expect("*-worker", "dead letter from article-topic-.*specversion: a text is needed")
     point = way.partition(" ")[0]
     before = author.some_of_everything()
     restarts_before = restarts(board)
