@@ -5,6 +5,7 @@
 
 import re
 
+import log_guard
 import pytest
 import requests
 from running_board import embedded_board, given_board
@@ -43,6 +44,7 @@ def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
 
 def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
     """`./board up` prints a link with a secret key, which creates the first staff account and must appear in no log."""
+    log_guard.expect("supervisor", "without https:// passwords cross the network")
     environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_SECURE": "off", "BOARD_READING": "members"}
     with embedded_board(tmp_path / "board", brokers=1, environment=environment) as board, requests.Session() as browser:
         board.down()

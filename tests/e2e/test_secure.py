@@ -63,6 +63,8 @@ def denials(board: EmbeddedBoard) -> list[str]:
 
 @pytest.mark.ci
 def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_path: Path) -> None:
+    log_guard.expect("supervisor", "without https:// passwords cross the network")
+    log_guard.expect("broker", "denied WRITE on TOPIC 'article-topic' to 'User:popular'")
     environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_CONSOLE": "everybody"}
     with embedded_board(tmp_path / "my board", brokers=1, environment=environment) as board:
         exercise(board)

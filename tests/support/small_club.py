@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import log_guard
 from running_board import EmbeddedBoard
 
 
@@ -16,6 +17,7 @@ class SmallClub(EmbeddedBoard):
         self.printed = ""
 
     def up(self, *options: str) -> None:
+        log_guard.expect("supervisor", "without https:// passwords cross the network")
         self.printed = self.must("up", "--detach", "--port-base", str(self.layout.port_base), *options)
 
 
