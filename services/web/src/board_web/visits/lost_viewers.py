@@ -53,7 +53,8 @@ def _has_lost_viewers(suspect: SuspectCount, visitors: set[str]) -> bool:
 def _likers_and_commenters(post: dict[str, Any]) -> int:
     likers: int = post["like_count"] - post.get("liked_by_writer", False)
     writers = _items(f"{settings.COMMENT_URL}/v1/comment-counts/new", since=f"{post['id']}-0")  # One item for each commenter.
-    return likers + sum(item["writer_id"] != post["writer_id"] for item in writers)
+    commenters = {item["writer_id"] for item in writers} - {post["writer_id"]}
+    return likers + len(commenters)
 
 
 def _items(url: str, **query: str) -> list[dict[str, Any]]:
