@@ -30,9 +30,12 @@ _ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])")  # A backslash before ASCII punctua
 _EMPHASIS = re.compile(r"((?<![*0-9A-Za-z])\*{2,3}|(?<![*\w])\*|(?<![~\w])~~)([^*~\s][^*~\n]{0,500})(?<!\s)\1")
 # The two kinds of emphasis for excerpts, with the same groups. Their text may have tildes.
 _STARS = re.compile(r"((?<![*0-9A-Za-z])\*{2,3}|(?<![*\w])\*)([^*\s][^*\n]{0,500})(?<!\s)\1")
-_UNDERSCORES = re.compile(r"(?<!\w)(__?)([^\W_][^_\n]{0,500})(?<!\s)\1(?!\w)")
+# As on the pages, `_` and `~~` open only after a space or opening punctuation, and before the beginning of a word.
+_AFTER_SPACE = r"""(?<![^\s([{"'“‘「『《〈<:,*])"""
+_BEFORE_WORD = r"""(?=[^\W_]|[(\["'`<#$@*]|[^\x00-\x7f\s])"""
+_UNDERSCORES = re.compile(rf"{_AFTER_SPACE}(__?){_BEFORE_WORD}([^_\n]{{1,500}})(?<!\s)\1(?!\w)")
 # Group 1 is a text that is struck through. It may have single tildes, as in `~~3~5~~`.
-_STRUCK_OR_TILDE = re.compile(r"(?<![~\w])~~((?![~\s])(?:[^~]|~(?!~)){1,2000})(?<!\s)~~|~")
+_STRUCK_OR_TILDE = re.compile(rf"{_AFTER_SPACE}~~{_BEFORE_WORD}((?:[^~]|~(?!~)){{1,2000}})(?<!\s)~~|~")
 # Looks like Markdown, but pages show it literally: `>>> apply`, `+ extra`, `- 3,000`, `- end -`, `*^^*` and `[News](update)`.
 _LITERAL_PUNCTUATION = re.compile(
     r"^>>+ |^\+ |^([-*]) (?=[0-9]|.{0,200} \1$)|(?<!\*)\*[^\w\s*`]{1,8}\*|\](?=\([^()./#\n]{0,2000}\))", re.MULTILINE
