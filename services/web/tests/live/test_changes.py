@@ -44,3 +44,12 @@ def test_an_edit_is_flagged_only_for_the_pages_that_have_missed_it() -> None:
     known.take("1", {"view_count": 3}, 13)
     assert known.since(10) == known.of({"1": 11}) == {"1": {"version": 2, "view_count": 3, "is_edited": True}}
     assert known.since(12) == known.of({"1": 13}) == {"1": {"version": 2, "view_count": 3}}
+
+
+def test_an_edit_is_flagged_even_if_another_update_has_brought_its_version() -> None:
+    known = Changes(now=10)
+    known.take("1", {"version": 2, "like_count": 1}, 11)
+    assert known.take("1", {"version": 2, "like_count": 1}, 12, is_edit=True)
+    assert known.since(12)["1"]["is_edited"]
+    known.take("1", {"version": 3, "like_count": 2}, 13)
+    assert known.since(13)["1"]["is_edited"]

@@ -18,6 +18,7 @@ from board_web.live.feed import CHANNELS, Feed, TooMany, Viewer
 from peers.valkey import ValkeyServer
 from redis import Redis
 from servicekit.runtime import change_feed
+from servicekit.runtime.valkey_names import CHANGES_CHANNEL
 
 READ_VIEW, COUNTING, BROKERS = CHANNELS  # The channels for changed articles, view counts and broker states.
 Scenario = Callable[[Feed, Redis], Awaitable[None]]
@@ -180,8 +181,8 @@ def test_edits_are_flagged_and_later_changes_are_not(play: Callable[[Scenario], 
         flagged = []
         with feed.viewer(0) as viewer:
             await next_message(viewer)
-            for version, event_type in enumerate(["article.created", *edits, "article.liked", "comment.created"]):
-                facts = {"board_id": "1", "version": version, "is_deleted": False}
+            for like_count, event_type in enumerate(["article.created", *edits, "article.liked", "comment.created"]):
+                facts = {"board_id": "1", "like_count": like_count, "is_deleted": False}
                 send_update(client, READ_VIEW, id="7", event={"type": event_type}, **facts)
                 message = await next_message(viewer)
                 assert message is not None
@@ -201,7 +202,7 @@ def test_a_new_reading_policy_makes_all_pages_reload_and_names_no_post(
         rendered_at = time.monotonic()
         with feed.viewer(0) as viewer:
             await next_message(viewer)
-            client.publish(change_feed.CHANNEL, change_feed.encode([change_feed.EVERYTHING]))
+            client.publish(CHANGES_CHANNEL, change_feed.encode([change_feed.EVERYTHING]))
             assert await next_message(viewer) == {"brokers": {}, "articles": None}
             with feed.viewer(time.monotonic() - rendered_at) as hidden_meanwhile:
                 assert await next_message(hidden_meanwhile) == {"brokers": {}, "articles": None}

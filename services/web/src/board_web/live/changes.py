@@ -28,9 +28,11 @@ class Changes:
         self._articles: dict[str, _Entry] = {}
 
     def take(self, article_id: str, facts: Json, now: float, *, is_edit: bool = False) -> bool:
-        """Merge changed fields into the post's entry, which becomes the newest. Return False if they were all known."""
+        """Merge changed fields into the post's entry, which becomes the newest. Return False if nothing is new."""
         known = self._articles.get(article_id, _Entry({}, now))
-        if facts.items() <= known.facts.items():  # A subset test.
+        # Read-view may have learned of an edit before its event, and so another update may bring the new version first.
+        is_edit |= facts.get("version", 0) > known.facts.get("version", math.inf)
+        if not is_edit and facts.items() <= known.facts.items():  # A subset test.
             return False
         self._articles.pop(article_id, None)
         self._articles[article_id] = _Entry(known.facts | facts, now, now if is_edit else known.edited_at)

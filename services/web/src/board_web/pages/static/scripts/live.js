@@ -9,6 +9,8 @@
 const REFETCH_MS = 5000;
 // Popular posts, search and notifications may have an edit up to five seconds later than the stream (board_rules.reading.lag).
 const LAG_MS = 7000;
+// The fetches of many pages are spread over this time.
+const SPREAD_MS = 2000;
 // The statuses of a page that is hidden, private or deleted.
 const GONE = [403, 404, 410];
 // As in _row.html.
@@ -73,7 +75,8 @@ function applyUpdate(data) {
   // Somebody else may have logged in since this page was made.
   if (member && own.member === member) showBadge(own.unseen);
   showBrokers(brokers);
-  if (!articles) return refetchSoon();
+  // All open pages get such a message at once.
+  if (!articles) return setTimeout(refetchSoon, Math.random() * SPREAD_MS);
   attention.worked();
   Object.entries(articles).forEach(([id, facts]) => take(id, facts));
 }
