@@ -11,6 +11,7 @@ class Content(TypedDict):
     version: int
     board_id: str
     created_at: str  # In UTC.
+    day: NotRequired[str]  # Only a worker of 1.4.0 reads it, which gets these documents during a rolling upgrade.
     deleted: bool  # Also true while it is hidden. It then has no title and no writer.
     title: NotRequired[str]
     writer_id: NotRequired[str]

@@ -57,6 +57,7 @@ def _content(data: article.Removed, *, deleted: bool) -> Content:
     """Pick what is kept of every article, also of a removed one."""
     created_at = datetime.fromisoformat(data["created_at"]).astimezone(UTC)
     content = Content(version=data["version"], board_id=data["board_id"], created_at=created_at.isoformat(), deleted=deleted)
+    content["day"] = created_at.date().isoformat()
     if is_imported(data["article_id"]):
         content["imported"] = True
     return content
