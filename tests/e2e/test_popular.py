@@ -176,11 +176,13 @@ def test_posts_that_lost_their_viewers_in_1_4_0_get_the_estimate_and_count_new_o
                     )
                     database.execute(sql, (board.person(member)[0], article_id))
         board.up()
+        wait_until(lambda: [row[4] for row in ranking(board, "24h")][:2] == [4, 4], "the estimates")
+        view(board, ids["lost all"], MEMBERS[0])  # The estimate has this member already.
         for article_id in ids.values():
             view(board, article_id, MEMBERS[2])
 
         # The estimate is the two likers plus the two commenters, and one more member has read each post since.
-        expected = [("lost one", 15, 2, 2, 5, 6), ("lost all", 15, 2, 2, 5, 6), ("lost none", 13, 2, 2, 3, 6)]
+        expected = [("lost one", 15, 2, 2, 5, 6), ("lost all", 15, 2, 2, 5, 7), ("lost none", 13, 2, 2, 3, 6)]
         wait_until(lambda: ranking(board, "24h") == expected, "the repaired counts")
         board.must("manage", "popular", "rebuild")
         assert ranking(board, "24h") == expected

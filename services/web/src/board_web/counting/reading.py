@@ -90,8 +90,17 @@ def _send(client: Redis, view: _View) -> None:
     reader = _anonymous(f"{view.article_id} {view.reader}")
     network = _anonymous(f"{view.article_id} {view.network}") if view.network else None
     person = view.network or view.reader  # The guests of one network are one person.
-    viewer = None if view.is_by_author else _anonymous(f"{view.article_id} viewer {person}")
+    viewer = None if view.is_by_author else _viewer(view.article_id, person)
     valkey.see(client, view.article_id, reader, network, viewer)
+
+
+def _viewer(article_id: int, person: str) -> str:
+    return _anonymous(f"{article_id} viewer {person}")
+
+
+def viewer_of_member(article_id: int, user_id: str) -> str:
+    """Return the hash by which Valkey recognizes this member among the post's viewers."""
+    return _viewer(article_id, _anonymous(f"user {user_id}"))
 
 
 def _is_bot(user_agent: str) -> bool:

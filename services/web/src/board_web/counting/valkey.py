@@ -106,6 +106,12 @@ def see(client: Redis, article_id: int, reader: str, network: str | None = None,
     client.eval(_SEE, len(keys), *keys, *map(str, arguments + of_viewers))
 
 
+def remember_viewer(client: Redis, article_id: int, viewer: str) -> None:
+    """Note a viewer who is counted already, so that they do not count as new when they return."""
+    if arguments := viewers.arguments(article_id, viewer):
+        client.eval(f"{viewers.ADD_VIEWER}return add_viewer(unpack(ARGV))", 0, *map(str, arguments))
+
+
 def take(client: Redis) -> Batch | None:
     """Return the batch that was taken earlier and not dropped, or else the next one. Return None if there are no views."""
     response = client.eval(_TAKE, 3, NEW_BATCH, TAKEN_BATCH, FULL_BATCHES, str(uuid.uuid4()))

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 def make_viewer_repair() -> "Component":
     from board_web.visits import lost_viewers
 
-    return lost_viewers.Repair(lost_viewers.RETRY_SECONDS)
+    return lost_viewers.Repair()
 
 
 class VisitsConfig(ServiceConfig):
