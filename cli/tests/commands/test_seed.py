@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pytest
 from board_cli.__main__ import main
@@ -31,6 +32,9 @@ class FakeServices:
         self.asked: dict[str, int] = {}
         self.silent = False
         self.unsent = 0
+
+    def time_zone(self) -> ZoneInfo:
+        return ZoneInfo("Asia/Seoul")
 
     def boards(self) -> dict[str, str]:
         if self.silent:

@@ -183,4 +183,6 @@ def test_like_stays_uncertain_after_an_earlier_write_without_a_response() -> Non
 def test_a_deletion_that_only_emptied_its_article_is_no_difference() -> None:
     board = FakeBoard()
     board.articles["1"]["is_emptied"] = board.views["1"]["is_emptied"] = True
+    assert "list of board 1, from place 3 on" in differences_of(board, [])[0]  # It has no comments, and is still listed.
+    board.view_lists["1"].remove("1")
     assert differences_of(board, [Entry("delete", "1")]) == []

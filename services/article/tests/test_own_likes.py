@@ -30,7 +30,7 @@ def ids(database) -> list[int]:
 
 def test_republish_states_the_authors_like(ids: list[int]) -> None:
     with transaction.atomic():
-        restated = [item.event.data for item in Articles().restate({key: Logged(Articles(), {}) for key in ids})]
+        restated = [event.data for event in Articles().restate({key: Logged(Articles(), {}) for key in ids})]
     assert [data["liked_by_writer"] for data in restated if "liked_by_writer" in data] == [True, False]
 
 

@@ -153,9 +153,9 @@ def test_votes_are_listed_for_their_owner_and_leave_with_the_voter_or_the_post()
 def test_a_republish_states_the_votes_above_the_version_in_the_log() -> None:
     vote(path_of_new(), VOTER, 0)
     article, table = Article.objects.get(), Articles()
-    logged = Logged(table, {"article-votes": LoggedPart(5, "another digest", {}, None)})
+    logged = Logged(table, {"article-votes": LoggedPart(5, "another digest", {})})
     with transaction.atomic():
-        updated, voted = (restated.event for restated in table.restate({article.id: logged}))
+        updated, voted = table.restate({article.id: logged})
     assert updated.data["has_poll"] is True
     assert voted.data == {"article_id": str(article.id), "voter_count": 1, "vote_version": 6}
 
@@ -206,8 +206,8 @@ def test_anonymized_votes_protect_the_options_are_republished_and_leave_with_the
     table = Articles()
     with transaction.atomic():
         updated, voted = table.restate({Article.objects.get().id: Logged(table, {})})
-    assert updated.event.data["poll_text"] == "Who is coming?\nyes\nno"
-    assert voted.event.data["voter_count"] == 1
+    assert updated.data["poll_text"] == "Who is coming?\nyes\nno"
+    assert voted.data["voter_count"] == 1
     client_of(AUTHOR).delete(path + deleted_part)
     assert not AnonymizedVotes.objects.exists()
 
@@ -258,6 +258,6 @@ def test_two_overlapping_removals_keep_a_vote_only_once() -> None:
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_republish_invents_no_deletion_for_an_article_of_which_only_votes_are_left() -> None:
     table = Articles()
-    logged = Logged(table, {"article-votes": LoggedPart(5, "a digest", {}, None)})
+    logged = Logged(table, {"article-votes": LoggedPart(5, "a digest", {})})
     with transaction.atomic():
         assert list(table.restate({100: logged})) == []

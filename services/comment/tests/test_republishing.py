@@ -94,7 +94,7 @@ def test_republished_event_does_not_overtake_an_unsent_event_of_its_thread(
     assert texts == ["second", "stays", "second"]
     # Article 8 had no unsent event, so its events did bypass the outbox. Only the comment's event has a text.
     copies = [decode(message.value()) for _, message in stores._read()[1] if header_of(message)]
-    assert [event.data.get("content") for event in copies if event.subject == "8"] == [None, None, "elsewhere"]
+    assert [event.data.get("content") for event in copies if event.subject == "8"] == [None, "elsewhere"]
 
 
 def test_a_closed_examiner_needs_a_consumer_only_when_the_log_has_changed(stores: Stores) -> None:

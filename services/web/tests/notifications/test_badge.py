@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
+from board_rules.valkey_names import UNSEEN_COUNTS
 from board_services import BoardServices
 from board_web.live import badges as module
 from board_web.live import feed as feeds
@@ -77,7 +78,7 @@ def test_stream_sends_a_count_only_to_its_member_and_ends_on_logout(
         connections.close_all()
 
     async def scenario(valkey: Redis) -> None:
-        valkey.hset(module.COUNTS, minji.id, "2")
+        valkey.hset(UNSEEN_COUNTS, minji.id, "2")
         feed = Feed(viewers_max=5)
         # The feed disconnects its viewers once it has subscribed to Valkey, so this waits for the subscription.
         with feed.viewer(0) as early_viewer:
@@ -91,13 +92,13 @@ def test_stream_sends_a_count_only_to_its_member_and_ends_on_logout(
             {"member": jun.id, "unseen": 0},
             {},
         ]
-        valkey.publish(module.CHANNEL, f"{minji.id} 3")
+        valkey.publish(UNSEEN_COUNTS, f"{minji.id} 3")
         assert await minjis_stream.next() == {"member": minji.id, "unseen": 3}
         await asyncio.to_thread(log_out)
-        valkey.publish(module.CHANNEL, f"{minji.id} 4")
+        valkey.publish(UNSEEN_COUNTS, f"{minji.id} 4")
         assert await minjis_stream.next() is None
         # The other two streams have received none of minji's counts: their next messages are jun's own count, and the end.
-        valkey.publish(module.CHANNEL, f"{jun.id} 1")
+        valkey.publish(UNSEEN_COUNTS, f"{jun.id} 1")
         assert await juns_stream.next() == {"member": jun.id, "unseen": 1}
         feed.end()
         assert await guests_stream.next() is None
