@@ -13,7 +13,7 @@ import log_guard
 import pytest
 from board_cli.processes.log_files import readable
 from board_cli.services import ROOT, SERVICES
-from expected_outages import MISSING_SERVICE
+from expected_outages import START_AND_STOP
 from ordering import run_last_in_file
 from running_board import NO_LIMITS, RunningBoard
 from tinykraft.testing.ports import free_ports
@@ -42,7 +42,8 @@ class ContainerLogs:
         """Return the lines by the name of their service, which all its replicas share."""
         done = subprocess.run(self._command, capture_output=True, text=True, errors="replace", timeout=300, check=True)
         lines: dict[str, list[str]] = {}
-        for service, timed_line in re.findall(r"^(\S+)-\d+ +\| (.*)", done.stdout + done.stderr, re.MULTILINE):
+        output = (done.stdout + done.stderr).replace("\x1b[2K", "")  # Compose erases the line even without a terminal.
+        for service, timed_line in re.findall(r"^(\S+)-\d+ +\| (.*)", output, re.MULTILINE):
             if (service, timed_line) not in self._seen:
                 self._seen.add((service, timed_line))
                 lines.setdefault(service, []).extend(readable(timed_line.partition(" ")[2]).split("\n"))
@@ -87,9 +88,9 @@ class Project:
         self._log_watch.read()  # Both commands remove containers, with their logs.
         if arguments[0] == "down":
             self._call(self.command("stop", "--timeout", "15"))
-            self._log_watch.read(MISSING_SERVICE)
+            self._log_watch.read(*START_AND_STOP)
         done = self._call(self.command(*arguments))
-        self._log_watch.read(MISSING_SERVICE)
+        self._log_watch.read(*START_AND_STOP)
         return done
 
     def board(self, *arguments: str) -> str:

@@ -6,12 +6,17 @@ of the same feature still fails the test, as does any traceback. The time-outs o
 
 from log_guard import Expectation, expect
 
-# Services start and stop side by side, so work that is under way then may also find another service missing.
-MISSING_SERVICE = Expectation(
+_MISSING_SERVICE = Expectation(
     "*",
     r"(no answer|the origin does not answer): (NewConnectionError|ProtocolError)"
     r"|answered 502: the service \S+ does not answer( \[|$)"
     r"|did not send its OpenAPI document: .*Connection (refused|aborted)",
+)
+# Processes start and stop side by side, so one may find another missing. This excuses only the lines of `up` and `down`.
+START_AND_STOP = (
+    _MISSING_SERVICE,
+    Expectation("broker*", r"fencing broker \d+: its connections have ended"),
+    Expectation("postgres", r"the database system is (starting up|shutting down|not yet accepting)|due to administrator command"),
 )
 
 
@@ -27,7 +32,7 @@ def expect_outage(name: str) -> None:
 
 
 def expect_broker_outage() -> None:
-    expect("broker*", r"fencing broker \d+: its connections have ended|waiting for an active controller")
+    expect("broker*", r"fencing broker \d+: its connections have ended")
     expect("broker*", r"is already registered; waiting|broker epoch \d+ is stale|truncated \d+ bytes after offset")
     # librdkafka, and then our own clients.
     expect("*", r"Connect to \S+ failed|Disconnected|brokers are down|Connection (reset by peer|refused)|Broken pipe")
@@ -43,7 +48,7 @@ def expect_valkey_outage() -> None:
 
 
 def expect_service_outage() -> None:
-    expect(MISSING_SERVICE.process, MISSING_SERVICE.pattern)
+    expect(_MISSING_SERVICE.process, _MISSING_SERVICE.pattern)
 
 
 def expect_drill() -> None:

@@ -17,7 +17,7 @@ _TIMEOUTS = (
     r"no (answer|response) in time|did not respond (in time|within)|has not answered (within|for)|no thread was free",
     r"does not answer within|(is|are) slow to|the (leader|coordinator) of \S+ does not answer",
     r"Stopping before the brokers have confirmed every task|did not stop within",
-    r"client did not (read for|finish a request within)",
+    r"client did not (read for|finish a request within)|waiting for an active controller",
 )
 # A worker has not yet done what another process waits for.
 _LAG = (r"mail waits for the notification worker", r"has not examined the log yet", r"there is no snapshot", r"try again soon")

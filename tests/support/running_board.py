@@ -26,7 +26,7 @@ import requests
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.processes.log_files import LogReader
 from board_cli.services import ROOT, SERVICES
-from expected_outages import MISSING_SERVICE, expect_drill, expect_outage
+from expected_outages import START_AND_STOP, expect_drill, expect_outage
 from tinykraft.testing.ports import claim_all
 from waiting import wait_until
 
@@ -202,7 +202,7 @@ class EmbeddedBoard(RunningBoard):
             check=False,
         )
         if command in ("up", "down"):
-            self._log_watch.read(MISSING_SERVICE)
+            self._log_watch.read(*START_AND_STOP)
         return done
 
     def command(self, command: str, *arguments: str) -> list[str]:
