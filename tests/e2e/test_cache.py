@@ -12,10 +12,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-import log_guard
 import pytest
 import requests
 from cached_responses import BYPASS, ENTRY_SECONDS, check_headers, is_hit, part_in_feed
+from expected_outages import expect_full_valkey
 from peers.postgresql import PostgresMissing
 from redis import Redis
 from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard, RunningBoard, embedded_board
@@ -331,8 +331,7 @@ def stopped(board: EmbeddedBoard, name: str) -> Iterator[None]:
 
 @contextmanager
 def valkey_full(board: EmbeddedBoard) -> Iterator[None]:
-    log_guard.expect("*", "command not allowed when used memory > 'maxmemory'|Valkey refuses writes|of its maxmemory")
-    log_guard.expect("valkey", "the new maxmemory value set via CONFIG SET")
+    expect_full_valkey()
     with valkey_of(board) as valkey:
         limit = valkey.config_get("maxmemory")["maxmemory"]
         valkey.config_set("maxmemory", 1)

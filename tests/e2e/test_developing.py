@@ -170,7 +170,7 @@ def test_templates_and_styles_show_at_once(copy: SourceCopy) -> None:
 
 
 def test_only_a_browser_on_this_machine_gets_debug_pages(copy: SourceCopy) -> None:
-    log_guard.expect("word-count", "ZeroDivisionError", traceback=True)
+    log_guard.expect("word-count", "ZeroDivisionError|Internal Server Error: /v1/articles", traceback=True)
     log_guard.expect("web", "TemplateSyntaxError", traceback=True)
     log_guard.expect("*", "DisallowedHost|Invalid HTTP_HOST", traceback=True)
     with edited(copy, f"{SOURCE}/api.py", "    newest =", "    1 / 0\n    newest ="):

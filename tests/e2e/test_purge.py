@@ -30,7 +30,7 @@ from board_cli.startup.partitions import HISTORY_TOPIC
 from board_cli.upkeep.purging import cluster, reading
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, ResourceType
-from expected_outages import expect_lost_data
+from expected_outages import expect_full_valkey, expect_lost_data
 from peers.apache_kafka import ApacheKafka
 from redis import Redis
 from running_board import EmbeddedBoard, embedded_board, given_board
@@ -346,8 +346,7 @@ def test_the_job_purges_when_something_was_deleted_also_after_a_restart(tmp_path
 
 @pytest.mark.soak
 def test_purge_works_after_added_partitions_a_failover_and_eviction_from_a_private_board(tmp_path: Path) -> None:
-    log_guard.expect("*", "command not allowed when used memory > 'maxmemory'|Valkey refuses writes|of its maxmemory")
-    log_guard.expect("valkey", "the new maxmemory value set via CONFIG SET")
+    expect_full_valkey()
     log_guard.expect("*-worker", "dead letter from article-topic-4")
     with embedded_board(tmp_path) as board:
         staff, private = {"Authorization": f"Bearer {board.staff_token()}"}, board.new_board()

@@ -34,8 +34,9 @@ def expect_outage(name: str) -> None:
 def expect_broker_outage() -> None:
     expect("broker*", r"fencing broker \d+: its connections have ended")
     expect("broker*", r"is already registered; waiting|broker epoch \d+ is stale|truncated \d+ bytes after offset")
-    # librdkafka, and then our own clients.
-    expect("*", r"Connect to \S+ failed|Disconnected|brokers are down|Connection (reset by peer|refused)|Broken pipe")
+    expect("*", r"Connect to \S+ failed|Disconnected|brokers are down")
+    # redis-py has a full stop before these words.
+    expect("*", r"(?<!\. )(Connection refused|Connection reset by peer|Broken pipe|Connect call failed)")
     expect("*", r"_TRANSPORT|transport failure|_ALL_BROKERS_DOWN|_WAIT_COORD|Failed to acquire idempotence PID")
     expect("*", r"Broker: (Not leader|Not coordinator|Leader not available|Coordinator|Not enough in-sync)")
     expect("*", r"keeps trying: .*(has no leader|the cluster is starting|closed the connection)")
@@ -44,7 +45,12 @@ def expect_broker_outage() -> None:
 
 def expect_valkey_outage() -> None:
     expect("*", r"Error \d+ (connecting to|while writing to socket)|Connection closed by server|Error while reading from")
-    expect("*", r"is loading the dataset in memory")
+    expect("*", r"is loading the dataset in memory|network:(Connection|BusyLoading)Error")  # The second is redis-py's `repr`.
+
+
+def expect_full_valkey() -> None:
+    expect("*", r"command not allowed when used memory|OutOfMemoryError|valkey is full|Valkey refuses writes|of its maxmemory")
+    expect("valkey", r"the new maxmemory value set via CONFIG SET")
 
 
 def expect_service_outage() -> None:

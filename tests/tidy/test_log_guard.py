@@ -17,7 +17,7 @@ from running_board import LogFiles
 
 TRACEBACK = ["Traceback (most recent call last):", '  File "views.py", line 3, in page', "KeyError: 'title'"]
 WRONG_TYPE = "WARNING board_web.counting.reading: views are not counted: WRONGTYPE Operation against a key"
-REFUSED = "WARNING board_web.counting.reading: views are not counted: Error 111 connecting to 127.0.0.1:6379."
+REFUSED = "WARNING board_web.counting.reading: views are not counted: Error 111 connecting to 127.0.0.1:6379. Connection refused."
 TIMEOUT = "WARNING board_web.counting.reading: views are not counted: Timeout reading from socket"
 
 
