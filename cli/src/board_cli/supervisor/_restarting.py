@@ -98,7 +98,8 @@ class Restarter:
         if self._reloading.is_on and child.failed_starts and not starting:
             self._wait_for_save(child, cause, now)
             return
-        self._say(f"{child.spec.name} died ({cause}); starting it again in {child.backoff_seconds:g} s; log: {child.log_path}")
+        verb = "ended" if cause == "exit status 0" else "died"  # `./board brokers` restarts a process by asking it to end.
+        self._say(f"{child.spec.name} {verb} ({cause}); starting it again in {child.backoff_seconds:g} s; log: {child.log_path}")
         if child.failed_starts == FAILED_STARTS_MAX:
             self._say(f"{child.spec.name} keeps dying at start; retrying; {end_of_log(child)}")
         self._children.save_state()

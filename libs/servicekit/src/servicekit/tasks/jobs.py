@@ -51,7 +51,7 @@ NO_SHARE_GROUPS = (
     "tasks run without share groups. For those, the cluster needs Kafka 4.2 with share.version=1, and the board the ACLs "
     "in docs/security.md; then restart the board"
 )
-IN_MEMORY = "memory://"
+IN_MEMORY = "memory://localhost"  # Kombu warns about a URL without a host.
 # Celery's options for a worker that exchanges no messages with other workers.
 ALONE = {"without_gossip": True, "without_mingle": True, "without_heartbeat": True}
 # Without share groups: how long the worker waits for a message at a time, and for a broker's response when it connects.
