@@ -24,6 +24,7 @@ def visit(board, host):
 
 
 def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
+    log_guard.expect("web", "Invalid HTTP_HOST header: 'club.example.org'", traceback=True)
     environment = {"BOARD_PUBLIC_URL": "https://board.example.org", "BOARD_SECURE": "off"}
     with embedded_board(tmp_path, brokers=1, environment=environment) as board:
         board.down()

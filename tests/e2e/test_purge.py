@@ -100,6 +100,7 @@ def settle(board: EmbeddedBoard) -> None:
 
 def write_and_delete(board: EmbeddedBoard) -> str:
     """Write and delete each of SECRETS and NAME in a different way. Returns the id of the post that stays."""
+    log_guard.expect("*-worker", "dead letter from article-topic-.*specversion: a text is needed")
     with Redis(port=board.layout.valkey_port) as valkey:
         valkey.config_set("rdbcompression", "no")  # or the search would miss what a rewrite keeps
     staying, leaving = Member(board, "staying-member"), Member(board, NAME)
@@ -347,7 +348,6 @@ def test_the_job_purges_when_something_was_deleted_also_after_a_restart(tmp_path
 @pytest.mark.soak
 def test_purge_works_after_added_partitions_a_failover_and_eviction_from_a_private_board(tmp_path: Path) -> None:
     expect_full_valkey()
-    log_guard.expect("*-worker", "dead letter from article-topic-4")
     with embedded_board(tmp_path) as board:
         staff, private = {"Authorization": f"Bearer {board.staff_token()}"}, board.new_board()
         assert board.ask("article", "PATCH", f"boards/{private}", {"reading": "members"}, headers=staff).ok

@@ -143,6 +143,7 @@ def allow(operator: AdminClient, kind: str, names: list[str], *operations: str) 
 def test_the_board_runs_on_apache_kafka_with_the_topics_and_acls_of_the_docs(
     managed: tuple[str, AdminClient], tmp_path: Path
 ) -> None:
+    log_guard.expect("supervisor", "the board may not read the settings of")
     log_guard.expect("*", "[Aa]uthentication fail|[Aa]uthorization failed|cannot log in|ACLs are missing")
     log_guard.expect("*", "tasks run without share groups")
     address, operator = managed

@@ -64,6 +64,13 @@ def expect_drill() -> None:
     expect("broker*", r"\(tinykraft\.risks\)$")  # They also create topics with risky settings, such as one replica.
 
 
+def expect_change_of_brokers() -> None:
+    """`./board brokers` restarts the processes in turn. Until then, a broker that was alone has its old settings."""
+    expect_broker_outage()
+    expect_service_outage()
+    expect("broker", r"name none of the other voters")
+
+
 def expect_mail_outage() -> None:
     expect("web*", r"was not sent through .*; check scheme, host and port")
 

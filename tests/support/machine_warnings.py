@@ -19,8 +19,11 @@ _TIMEOUTS = (
     r"Stopping before the brokers have confirmed every task|did not stop within",
     r"client did not (read for|finish a request within)|waiting for an active controller",
 )
-# A worker has not yet done what another process waits for.
-_LAG = (r"mail waits for the notification worker", r"has not examined the log yet", r"there is no snapshot", r"try again soon")
+# A worker or a broker has not yet done what another process waits for.
+_LAG = (
+    r"mail waits for the notification worker|has not examined the log yet|there is no snapshot|try again soon",
+    r"Coordinator load in progress",
+)
 # A process has missed its heartbeats or the renewal of a lease, and so its partitions or its role have gone to another.
 _EXPIRED_SESSIONS = (
     r"fencing broker \d+: no heartbeat",
@@ -37,7 +40,7 @@ _CONSEQUENCES = (
 _PATTERNS = (
     rf"WARNING .*({'|'.join((*_TIMEOUTS, *_LAG, *_EXPIRED_SESSIONS, *_CONSEQUENCES))})",
     # librdkafka gives some of its time-outs the level of an error.
-    r"(%[34]\||(WARNING|ERROR) servicekit\.outbox\.librdkafka).*([Tt]imed out|REQTMOUT|SESSTMOUT|MAXPOLL)",
+    r"(%[34]\||(WARNING|ERROR) servicekit\.outbox\.librdkafka).*([Tt]imed out|REQTMOUT|SESSTMOUT|MAXPOLL|load in progress)",
     r"board: [\w -]+ is not ready:",  # The supervisor says this of a start that takes over 30 seconds.
     r"WARNING WARNING.*(overcommit|somaxconn|Transparent Huge Pages)",  # Valkey's advice on the kernel's settings.
     r"\S.*: SecurityWarning: You're running the worker with superuser privileges",  # Celery's, because CI runs as root.

@@ -26,7 +26,7 @@ import requests
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.processes.log_files import LogReader
 from board_cli.services import ROOT, SERVICES
-from expected_outages import START_AND_STOP, expect_drill, expect_outage
+from expected_outages import START_AND_STOP, expect_change_of_brokers, expect_drill, expect_outage
 from tinykraft.testing.ports import claim_all
 from waiting import wait_until
 
@@ -188,6 +188,8 @@ class EmbeddedBoard(RunningBoard):
             self._reuse_token_until = 0.0
         elif command == "drill":
             expect_drill()
+        elif command == "brokers":
+            expect_change_of_brokers()
         elif command in ("stop", "restart"):
             for name in arguments:
                 expect_outage(name)
