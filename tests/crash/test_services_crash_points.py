@@ -164,7 +164,7 @@ def test_crash_at_the_point_loses_and_duplicates_nothing(
     board: EmbeddedBoard, crash_switch: CrashSwitch, author: Author, way: str
 ) -> None:
     expect_service_outage()
-    log_guard.expect("supervisor", r"died \(killed by SIGKILL\)")
+    log_guard.expect("supervisor", r"died \(killed by SIGKILL\)|read-view died \(exit status 1\)")  # Its server forks.
     log_guard.expect("*", r"CommandError: the server's process \d+ has ended with the status -9")
     if TRIGGERS[way] is send_garbage:
         log_guard.expect("*-worker", "dead letter from article-topic-.*specversion: a text is needed")

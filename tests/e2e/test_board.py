@@ -195,9 +195,11 @@ def test_popular_list_ranks_posts_by_likes_and_drops_deleted_ones(board: Running
     articles = [board.post(f"인기글 {number}")["id"] for number in range(3)]
     for article_id, likes in zip(articles, (12, 14, 16), strict=True):
         for user in range(likes):
-            board.like(article_id, user + 1)
-    board.comment(articles[0])
-    board.like(articles[1], 1, "DELETE")
+            board.like(article_id, user + 2)  # Number 1 is the author, who earns no points.
+    board.like(articles[0], 1)
+    for commenter in (1, 2, 2):
+        board.made("comment", "POST", "comments", {"article_id": articles[0], "content": "댓글"}, by=commenter)
+    board.like(articles[1], 2, "DELETE")
     board.made("article", "DELETE", f"articles/{articles[2]}")
     # Each row is (id, score, likes, comments). A like scores 3 points, and a comment 2.
     expected = [(articles[1], 39, 13, 0), (articles[0], 38, 12, 1)]
