@@ -164,3 +164,14 @@ def test_a_repeated_comment_is_posted_and_back_does_not_offer_the_sent_one_again
     box.fill("고맙습니다")
     user.press("등록")
     expect(page.locator(".thread .prose")).to_have_text(["고맙습니다"] * 2)
+
+
+def test_back_keeps_an_unsent_comment_without_javascript(visitor: NewVisitor) -> None:
+    user = visitor(script=False)
+    user.join()
+    user.write(f"글 {user.name}")
+    box = user.page.get_by_label("댓글 쓰기")
+    box.fill("쓰던 댓글")
+    user.open("/b/free")
+    user.page.go_back()
+    expect(box).to_have_value("쓰던 댓글")

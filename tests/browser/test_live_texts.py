@@ -145,6 +145,35 @@ def test_popular_lists_follow_counts_and_titles_although_popular_lags(scene: Sce
     expect_gone([ranking, home], "A better title")
 
 
+def test_an_open_ranking_follows_the_points_and_keeps_an_unfolded_explanation(scene: Scene) -> None:
+    scene.make_popular()
+    points = scene.tab(scene.commenter, "/popular", scene.title).locator(f'[data-article="{scene.id}"] .points')
+    expect(points).to_contain_text("122")
+    points.locator("summary").click()
+    scene.call("commenter", "PUT", f"articles/{scene.id}/likes/me")
+    expect(points).to_contain_text("125")
+    expect(points).to_have_attribute("open", "")
+    scene.call("staff", "DELETE", f"articles/{scene.id}")
+
+
+def test_an_edit_keeps_the_choice_in_a_poll_and_leaves_no_old_text_in_the_head(scene: Scene) -> None:
+    page = scene.tab(scene.commenter, f"/a/{scene.id}", scene.title)
+    page.get_by_label("Friday").check()
+    scene.call("author", "PATCH", f"articles/{scene.id}", {"content": "Another text"})
+    expect_gone([page], scene.text)
+    expect(page.get_by_label("Friday")).to_be_checked()
+    assert scene.text not in page.content()
+
+
+def test_a_restored_post_returns_to_the_lists_that_showed_it(scene: Scene) -> None:
+    pages = [scene.tab(scene.commenter, path, scene.title) for path in ("/", f"/u/{scene.author.name}")]
+    scene.call("staff", "PUT", f"articles/{scene.id}/hidden", {"reason": "Off topic"})
+    expect_gone(pages, scene.title)
+    scene.call("staff", "DELETE", f"articles/{scene.id}/hidden")
+    for page in pages:
+        expect(page.locator(".posts")).to_contain_text(scene.title)
+
+
 def test_a_hidden_post_returns_to_its_open_page_when_it_is_restored(scene: Scene) -> None:
     page = scene.tab(scene.commenter, f"/a/{scene.id}", scene.answer)
     scene.call("staff", "PUT", f"articles/{scene.id}/hidden", {"reason": "Off topic"})

@@ -6,6 +6,7 @@ form's preview and its warnings about the audience (who may read the text).
 """
 
 import uuid
+from datetime import timedelta
 from http import HTTPStatus
 
 from board_events.fields import post_texts
@@ -15,7 +16,9 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.template.loader import render_to_string
 from django.urls import reverse
+from django.utils import timezone
 from django.views.decorators.http import require_http_methods, require_safe
+from servicekit.envelope import format_time
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
@@ -44,6 +47,7 @@ from board_web.ui.signed_in import signed_in, user_of
 
 COMMENTS = 100  # The page size of a thread.
 PARTICIPANTS_MAX = 16
+JUST_COMMENTED = timedelta(minutes=10)  # For this long after a comment, "back" must not put its text into the box again.
 
 
 @require_safe
@@ -78,6 +82,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "is_later_page": cursor is not None,
         "is_mine": user is not None and str(user.id) == article["writer_id"],
         "is_closed": thread.is_closed,
+        "has_just_commented": user is not None and comments is not None and _has_just_commented(user, comments["items"]),
         # The visitor wrote the post a while ago, but its Kafka `event` has still not reached the service for reading.
         "is_late": article.get("event") is None and own_writes.is_late(article_id),
         # These are lazy: the template calls them only if it needs them.
@@ -88,6 +93,11 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     if settings.SESSION_COOKIE_NAME in request.COOKIES:  # `clear_thread` marks the notifications about this post as read.
         return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
     return share_with_guests(request, render(request, "pages/article.html", context), *cache.groups, view_of=article_id)
+
+
+def _has_just_commented(user: User, comments: list[Comment]) -> bool:
+    since = format_time(timezone.now() - JUST_COMMENTED)
+    return any(comment["writer_id"] == str(user.id) and comment["created_at"] > since for comment in comments)
 
 
 def _participants(texts: list[Article | Comment]) -> list[Article | Comment]:

@@ -79,6 +79,8 @@ function applyUpdate(data) {
   if (!articles) return setTimeout(refetchSoon, Math.random() * SPREAD_MS);
   attention.worked();
   Object.entries(articles).forEach(([id, facts]) => take(id, facts));
+  // Any post's counts may change a ranking's points and order, which the stream does not have.
+  if (Object.keys(articles).length && document.querySelector("[data-ranking]")) refetchTwice();
 }
 
 function rest() {
@@ -106,6 +108,9 @@ function showBrokers(brokers) {
   line.ariaLabel = line.title;
 }
 
+// The posts that this page has shown. One that was hidden comes back when it is restored.
+const shownIds = new Set();
+
 // What is new about an article, wherever it stands on this page.
 function take(id, facts) {
   const places = document.querySelectorAll(`[data-article="${id}"]`);
@@ -114,7 +119,8 @@ function take(id, facts) {
     // Views are counted before read-view knows the article; its own updates name the board.
     if (facts.board_id && !facts.is_on_its_way) showArrival(place);
   }
-  if (places.length && facts.is_edited) refetchTwice();
+  if (places.length) shownIds.add(id);
+  if (facts.is_edited && shownIds.has(id)) refetchTwice();
   if (!document.querySelector(`.posts [data-article="${id}"]`)) announce(id, facts);
   if (Number(document.querySelector(`#comments[data-of="${id}"]`)?.dataset.version) < facts.comment_version) refetchSoon();
 }
@@ -168,7 +174,7 @@ function refetchTwice() {
 
 function refetchSoon() {
   isStale = true;
-  if (refetchTimer || !document.querySelector("[data-article], .news")) return;
+  if (refetchTimer || !document.querySelector("[data-article], [data-refresh], .news")) return;
   refetchTimer = setTimeout(async () => {
     // A fetch counts as reading the comments. With this age, the next stream has the page fetched when somebody sees it.
     if (document.hidden) {
@@ -215,6 +221,8 @@ function sayGone(page) {
 
 function takeTitle(page) {
   document.title = page.title;
+  // These repeat the post for other sites' previews, which fetch the page themselves.
+  document.querySelectorAll('meta[name="description"], meta[property^="og:"]').forEach((tag) => tag.remove());
   document.querySelector(".strip.gone")?.remove();
 }
 
@@ -233,14 +241,35 @@ function takePage(page) {
 }
 
 function takePart(here, there) {
-  if (!there) return here.remove();
+  if (!there) return here.replaceWith(placeholderOf(here));
   // A post with the same version stays as it is, so that its reader keeps a selection, or a choice in its poll.
   const isSame = here.dataset.text ? here.dataset.text === there.dataset.text : here.isEqualNode(there);
   if (isSame && !here.hidden) return;
   const copy = document.importNode(there, true);
   const focusedAddress = here.contains(document.activeElement) && document.activeElement.href;
+  keepChoices(here, copy);
   here.replaceWith(copy);
   [...copy.querySelectorAll("a")].find((link) => link.href === focusedAddress)?.focus({ preventScroll: true });
+}
+
+// An empty element keeps the place of a part that may come back.
+function placeholderOf(part) {
+  const placeholder = Object.assign(document.createElement("template"), { hidden: true });
+  placeholder.dataset.refresh = part.dataset.refresh;
+  return placeholder;
+}
+
+// The options that the reader has ticked in a poll stay so, as do the explanations of points that they have unfolded.
+function keepChoices(here, copy) {
+  const textOf = (option) => option.closest("label")?.textContent;
+  const ticked = [...here.querySelectorAll("input:checked")].filter((option) => !option.defaultChecked).map(textOf);
+  for (const option of copy.querySelectorAll("label > input")) {
+    if (ticked.includes(textOf(option))) option.checked = true;
+  }
+  for (const unfolded of here.querySelectorAll("details.points[open]")) {
+    const id = unfolded.closest("[data-article]").dataset.article;
+    copy.querySelector(`[data-article="${id}"] details.points`)?.setAttribute("open", "");
+  }
 }
 
 function takeThread(page) {
