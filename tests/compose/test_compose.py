@@ -149,6 +149,7 @@ def test_verify_finds_the_ledger_of_an_earlier_load(project: Project) -> None:
 @pytest.mark.soak  # The full tier runs the page's other column, in tests/e2e.
 def test_getting_started_works_with_compose(project: Project, board: RunningBoard) -> None:
     """The column "Docker Compose" of docs/getting-started.md, run as printed. It stops the project, so it runs last."""
+    expect_drill()
     clone, up, *steps, down = commands(COMPOSE)
     assert clone == CLONE
     shell = Shell({**project.environment, "COMPOSE_PROJECT_NAME": project.name}, board.urls)

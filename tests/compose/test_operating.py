@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 import requests
-from expected_outages import expect_service_outage
+from expected_outages import expect_lost_data, expect_service_outage
 from waiting import TIMEOUT_SECONDS, wait_until
 
 from .conftest import BROKERS, COMMAND_TIMEOUT_SECONDS, Project
@@ -77,6 +77,7 @@ def test_a_proxy_on_the_host_is_trusted(project: Project, monkeypatch: pytest.Mo
 
 
 def test_backup_is_restored_into_another_project(project: Project, tmp_path: Path) -> None:
+    expect_lost_data()
     expect_service_outage()
     board, copy = project.addresses(), Project(name=f"{project.name}-copy")
     project.board("seed", "--small")
@@ -104,6 +105,7 @@ def test_backup_is_restored_into_another_project(project: Project, tmp_path: Pat
 
 
 def test_club_moves_to_another_project_in_one_command(project: Project) -> None:
+    expect_lost_data()
     expect_service_outage()
 
     def as_staff(site: Project) -> partial:

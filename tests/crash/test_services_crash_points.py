@@ -164,7 +164,8 @@ def test_crash_at_the_point_loses_and_duplicates_nothing(
     board: EmbeddedBoard, crash_switch: CrashSwitch, author: Author, way: str
 ) -> None:
     expect_service_outage()
-    log_guard.expect("supervisor", r"died \(killed by SIGKILL\)|read-view died \(exit status 1\)")  # Its server forks.
+    # A server with several processes ends by itself when one of them is killed.
+    log_guard.expect("supervisor", r"died \(killed by SIGKILL\)|(web|article|comment|read-view) died \(exit status 1\)")
     log_guard.expect("*", r"CommandError: the server's process \d+ has ended with the status -9")
     if TRIGGERS[way] is send_garbage:
         log_guard.expect("*-worker", "dead letter from article-topic-.*specversion: a text is needed")

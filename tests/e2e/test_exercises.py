@@ -3,9 +3,11 @@
 import re
 from pathlib import Path
 
+import log_guard
 import pytest
 from board_cli.services import ROOT
 from exercises import PAGE, PRINTED_POSTS, do_the_exercises, sections, start_command
+from expected_outages import expect_service_outage
 from getting_started import COMPOSE, PYTHON
 from running_board import given_board
 from source_copy import SourceCopy
@@ -26,6 +28,8 @@ def test_both_languages_have_the_same_steps_and_addresses() -> None:
 @pytest.mark.timeout(1500)
 @pytest.mark.parametrize("posts", [30, pytest.param(PRINTED_POSTS, marks=pytest.mark.soak)])
 def test_the_exercises_show_what_the_page_says(tmp_path: Path, posts: int) -> None:
+    expect_service_outage()
+    log_guard.expect("search*", "ValueError.*my bug", traceback=True)
     copy = SourceCopy(tmp_path)
     with copy.reserved_ports, copy.started(start_command(PYTHON)) as reader:
         do_the_exercises(reader, posts)

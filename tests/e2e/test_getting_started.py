@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.services import ROOT
+from expected_outages import expect_drill
 from getting_started import CLONE, PYTHON, Shell, commands, use_the_board
 from running_board import EmbeddedBoard, given_board
 from waiting import wait_until
@@ -19,6 +20,7 @@ STOP_TIMEOUT_SECONDS = 60
 
 @pytest.mark.timeout(900)
 def test_getting_started_works_with_python(tmp_path: Path) -> None:
+    expect_drill()
     clone, up, *steps, down = commands(PYTHON)
     assert clone == CLONE
     # It only reserves the ports, and is not started.

@@ -13,6 +13,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+import log_guard
 import pytest
 from board_cli.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
@@ -78,6 +79,7 @@ def _public_again(fuzzed_board: EmbeddedBoard, name: str) -> Iterator[None]:
 
 
 def run_schemathesis(document_url: str, token: str, directory: Path, options: list[str]) -> None:
+    log_guard.expect("*", "uvicorn.error: Invalid HTTP request received")  # It tries a null byte in a header.
     done = subprocess.run(
         [
             str(Path(sys.executable).with_name("schemathesis")),

@@ -30,6 +30,7 @@ from board_cli.services import SERVICES
 from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import archive
 from board_cli.upkeep.backups import databases as dumping
+from expected_outages import expect_lost_data
 from peers.postgresql import PostgresMissing, postgresql
 from promises import stored
 from promises.stored import TESTDATA
@@ -102,6 +103,7 @@ def check_one_moment(path: Path, acknowledged: int) -> None:
 
 
 def test_a_backup_of_format_1_is_restored_also_after_a_killed_attempt(tmp_path: Path) -> None:
+    expect_lost_data()
     layout, story = Layout(tmp_path / "새 게시판"), story_of("format-2", "board")
     account = story["account"]
     with subprocess.Popen([*BOARD, "restore", FIXTURE, "--data", layout.data]) as killed:

@@ -32,7 +32,7 @@ def expect_outage(name: str) -> None:
 
 
 def expect_broker_outage() -> None:
-    expect("broker*", r"fencing broker \d+: its connections have ended")
+    expect("broker*", r"fencing broker \d+: its connections have ended|^WARNING resuming .* from the most")
     expect("broker*", r"is already registered; waiting|broker epoch \d+ is stale|truncated \d+ bytes after offset")
     expect("*", r"Connect to \S+ failed|Disconnected|brokers are down")
     # redis-py has a full stop before these words.
@@ -85,6 +85,7 @@ def expect_lost_data() -> None:
     """The log, a database or Valkey is empty or older than the others."""
     expect("*", r"Run `board republish`|then run `board republish`|has lost its database")
     expect("*", r"is read from its beginning|records of \S+ are lost|was replaced, or this is another|everything is read again")
+    expect("*", r"offset reset .*Offset out of range")
     expect_repairs()
 
 

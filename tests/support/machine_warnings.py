@@ -12,7 +12,7 @@ from log_problems import Problem
 _TIMEOUTS = (
     r"Timeout (reading from|writing to|connecting to)",  # redis-py
     r"\b(Read|Connect)?TimeoutError\b",  # Python and urllib3
-    r"[Tt]imed out|_TIMED_OUT",  # librdkafka and sockets
+    r"[Tt]imed out|_TIMED_OUT|within the time-out",  # librdkafka and sockets
     r"database is locked",  # SQLite has waited for its lock.
     r"no (answer|response) in time|did not respond (in time|within)|has not answered (within|for)|no thread was free",
     r"does not answer within|(is|are) slow to|the (leader|coordinator) of \S+ does not answer",

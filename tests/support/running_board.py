@@ -26,7 +26,7 @@ import requests
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.processes.log_files import LogReader
 from board_cli.services import ROOT, SERVICES
-from expected_outages import START_AND_STOP, expect_change_of_brokers, expect_drill, expect_outage
+from expected_outages import START_AND_STOP, expect_change_of_brokers, expect_drill, expect_lost_data, expect_outage
 from tinykraft.testing.ports import claim_all
 from waiting import wait_until
 
@@ -190,6 +190,8 @@ class EmbeddedBoard(RunningBoard):
             expect_drill()
         elif command == "brokers":
             expect_change_of_brokers()
+        elif command == "restore":  # A backup has no log, which the workers notice before `up` has republished it.
+            expect_lost_data()
         elif command in ("stop", "restart"):
             for name in arguments:
                 expect_outage(name)
