@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+import log_guard
 import pytest
 import requests
 from add_a_field import add_the_field
@@ -55,6 +56,7 @@ def reader(engine: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[R
 
 def test_the_guides_work_as_printed(reader: Reader) -> None:
     """They are one test, because each builds on the board that the previous one has left."""
+    log_guard.expect("search*", "ValueError.*my bug", traceback=True)
     expect_service_outage()  # Each reload stops a service.
     do_the_exercises(reader, posts=600)
     add_the_field(reader)
