@@ -11,6 +11,7 @@ from contextlib import closing
 from http.client import HTTPConnection
 from urllib.parse import urlsplit
 
+import log_guard
 import pytest
 from cached_responses import is_hit
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
@@ -37,6 +38,7 @@ PAIRS = {
 
 @pytest.fixture(scope="module")
 def public_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
+    log_guard.expect("supervisor", "without https:// passwords cross the network")
     environment = {"BOARD_PUBLIC_URL": f"http://{HOST}", "BOARD_SECURE": "off", "BOARD_SIGN_UP": "open"}
     with embedded_board(tmp_path_factory.mktemp("public"), brokers=1, environment=environment) as board:
         yield board

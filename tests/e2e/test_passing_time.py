@@ -16,6 +16,7 @@ from email.utils import parsedate_to_datetime
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
+import log_guard
 import pytest
 import requests
 from mail_server import MailServer
@@ -85,6 +86,7 @@ class Site:
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    log_guard.expect("supervisor", "without https:// passwords cross the network")
     directory, mail = tmp_path_factory.mktemp("shifted"), MailServer(password=SMTP_PASSWORD)
     environment = clock.build(directory) | mail.environment
     environment |= {
