@@ -20,6 +20,8 @@ NAMING_ICONS = ("*/templates/**/*.html", "*/templatetags/*.py", "pictures/presen
 # Indentation goes too, so no string in these scripts may span lines.
 _COMMENT_LINE_OR_INDENT = re.compile(r"^ *//.*|^ +", re.MULTILINE)
 _CSS_COMMENT_OR_INDENT = re.compile(r"/\*.*?\*/|^ +", re.DOTALL | re.MULTILINE)
+# White space around punctuation goes too, so no string in these styles may have a space there.
+_CSS_SPACE = re.compile(r"(?<=[{};:,])\s+|\s+(?=[{}])")
 
 
 class PagesStorage(CompressedManifestStaticFilesStorage):  # type: ignore[misc] # it has no types
@@ -36,6 +38,7 @@ class PagesStorage(CompressedManifestStaticFilesStorage):  # type: ignore[misc] 
 def bundle(paths: dict[str, Any]) -> dict[str, str]:
     """Return the contents of BUNDLES by name, and remove their source files from `paths`."""
     styles = _CSS_COMMENT_OR_INDENT.sub("", _pop_directory(paths, STYLES))
+    styles = _CSS_SPACE.sub("", styles)
     sources = (path.read_text("utf-8") for pattern in NAMING_ICONS for path in PACKAGE.glob(pattern))
     return {
         SCRIPT: _COMMENT_LINE_OR_INDENT.sub("", _pop_directory(paths, PARTS)),
