@@ -12,6 +12,7 @@ Korean labels: 레코드 보기 (view the record), 콘솔에서 보기 (view in 
 
 from collections.abc import Iterator
 
+import log_guard
 import pytest
 from board_cli.services import GROUPS
 from browser.accessibility import violations
@@ -149,6 +150,8 @@ def valkey(board: EmbeddedBoard) -> Iterator[Redis]:
 
 def test_replayed_dead_letter_takes_effect_once(staff: Visitor, visitor: NewVisitor, board: EmbeddedBoard, valkey: Redis) -> None:
     """The post's document in Valkey is corrupted, so a like does not reach the lists until the document is repaired."""
+    log_guard.expect("read-view*", "article.liked has no effect", traceback=True)
+    log_guard.expect("read-view-worker", "dead letter from article-topic-.*'two'")
     title = f"데드 레터 {staff.name}"
     article = board.post(title)
     wait_until(lambda: event_of(board, article["id"]), "its event")

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import log_guard
 import pytest
 import requests
 from browser.conftest import NewVisitor
@@ -204,6 +205,7 @@ def test_rate_limits_use_the_real_client_address_and_ignore_a_forged_header(publ
 
 
 def test_commands_and_programs_on_the_machine_keep_working(public: Public) -> None:
+    log_guard.expect("web", "was redirected to HTTPS")
     assert public.command("status").endswith("\nhealthy\n")
     token = {"Authorization": f"Bearer {public.command('token', 'script').strip()}"}
     assert public.board.ask("article", "POST", "articles", {"board_id": "1", "title": "t", "content": "c"}, headers=token).ok

@@ -2,6 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+import log_guard
 import pytest
 from board_cli.clients.groups import group_positions
 from board_cli.services import BUILT_IN_GROUPS
@@ -68,6 +69,7 @@ def test_a_guest_signs_up_makes_popular_lag_and_clears_it(visitor: NewVisitor, b
 
 
 def test_staff_reset_rebuild_and_send_a_broken_record_without_javascript(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+    log_guard.expect("*-worker", "dead letter from comment-topic-.*it is not JSON")
     staff = visitor(language="en", script=False)
     board.must("staff", staff.join())
     wait_until_caught_up(board, consumers=1)

@@ -9,6 +9,7 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
+import log_guard
 import pytest
 from peers.postgresql import PostgresMissing, binaries, postgresql
 from promises import emptied, stored
@@ -33,6 +34,7 @@ print(json.dumps([data["article_id"] for data in events if data.get("is_emptied"
 
 @pytest.mark.parametrize("name", soak_after(1, ["format-18", "format-7"]))
 def test_a_board_shows_an_earlier_releases_emptied_post_as_such(name: str, tmp_path: Path) -> None:
+    log_guard.expect("web-worker", "was not sent through .*: mail is off")  # The fixture has waiting mail, and no server.
     unpack(name, tmp_path)
     story = story_of(name, "board")
     post = story["post"]
