@@ -43,7 +43,6 @@ def unserved(key: int, version: int) -> bytes:
         (StreamsGroupDescribeRequest(group_ids=["g"]), "groups", ["UNSUPPORTED_VERSION"], "streams groups"),
         (StreamsGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "streams groups"),
         (SaslHandshakeRequest(mechanism="PLAIN"), None, ["ILLEGAL_SASL_STATE"], "this listener has no SASL"),
-        (DescribeAclsRequest(), None, ["SECURITY_DISABLED"], "ACLs"),
         (CreateAclsRequest(creations=[AclCreation()] * 2), "results", ["SECURITY_DISABLED"] * 2, "ACLs"),
         (DeleteAclsRequest(filters=[DeleteAclsFilter()] * 2), "filter_results", ["SECURITY_DISABLED"] * 2, "ACLs"),
         (
@@ -86,8 +85,14 @@ def test_unanswerable_request_closes_the_connection_and_is_logged_once(node: Nod
     assert words in line
 
 
+def test_asking_for_acls_without_an_authorizer_gets_the_reason_and_no_warning(node: Node, lines: Lines) -> None:
+    response: Any = node.ask(DescribeAclsRequest())
+    assert codes([response]) == ["SECURITY_DISABLED"] and "ACLs" in response.error_message
+    assert lines() == []
+
+
 def test_client_id_is_escaped_and_shortened_in_the_log(node: Node, lines: Lines) -> None:
-    node.ask(DescribeAclsRequest(), client_id="a\nERROR" + "x" * 30_000)
+    node.ask(CreateAclsRequest(creations=[AclCreation()]), client_id="a\nERROR" + "x" * 30_000)
     (line,) = lines()
     assert "\n" not in line
     assert len(line) < 300
@@ -97,9 +102,9 @@ def test_many_clients_do_not_fill_the_log(node: Node, lines: Lines, monkeypatch:
     monkeypatch.setattr(missing, "ENTRIES_MAX", 3)
     monkeypatch.setattr(missing, "FORGET_AFTER_MS", 1000)
     for number in range(10):
-        node.ask(DescribeAclsRequest(), client_id=str(number))
+        node.ask(CreateAclsRequest(creations=[AclCreation()]), client_id=str(number))
     assert len(lines()) == 4
     assert any("more are not logged" in line for line in lines())
     node.pass_time(1000)
-    node.ask(DescribeAclsRequest(), client_id="later")
+    node.ask(CreateAclsRequest(creations=[AclCreation()]), client_id="later")
     assert "'later'" in lines()[-1]

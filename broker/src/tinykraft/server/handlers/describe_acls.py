@@ -18,7 +18,7 @@ ACLS_PER_STEP = 500
 
 def handle(request: DescribeAclsRequest, context: RequestContext, broker: NodeServices) -> Reply | Steps[Reply]:
     if not broker.authorizer.is_enabled:
-        broker.missing.note(context, ACLS)  # Logs the message `ACLS` (no authorizer is configured) once for each client.
+        # This is not logged, because tools such as `decommission` send the request to learn whether there are ACLs.
         return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=ACLS)
     return _describe(request, broker)
 
