@@ -37,6 +37,7 @@ def expect_broker_outage() -> None:
     expect("*", r"Connect to \S+ failed|Disconnected|brokers are down")
     # redis-py has a full stop before these words.
     expect("*", r"(?<!\. )(Connection refused|Connection reset by peer|Broken pipe|Connect call failed)")
+    expect("*", r"Broker handle destroyed")
     expect("*", r"_TRANSPORT|transport failure|_ALL_BROKERS_DOWN|_WAIT_COORD|Failed to acquire idempotence PID")
     expect("*", r"Broker: (Not leader|Not coordinator|Leader not available|Coordinator|Not enough in-sync)")
     expect("*", r"keeps trying: .*(has no leader|the cluster is starting|closed the connection)")
