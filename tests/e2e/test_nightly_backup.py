@@ -11,6 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import log_guard
 import pytest
 from board_cli.supervisor import nightly_backups
 from board_cli.upkeep.backups import retention
@@ -93,5 +94,7 @@ if __name__ == "__main__":
     nightly_backups.START_SECONDS = 0
     small_disk = Path(sys.argv[1])
     settings = {"BOARD_MODE": "club", "BOARD_SIGN_UP": "open", "BOARD_LOW_MEMORY": "on"}
+    log_guard.expect("backup", "it is in the data directory")
     with embedded_board(small_disk / "data", brokers=1, environment=settings) as club:
         outgrow_the_disk_and_recover(club, small_disk)
+    log_guard.judge()

@@ -4,7 +4,11 @@ The patterns name the cause, such as a refused connection to Valkey, and not the
 of the same feature still fails the test, as does any traceback. The time-outs of a pause are in `machine_warnings`.
 """
 
+import re
+
+from confluent_kafka import KafkaError
 from log_guard import Expectation, expect
+from servicekit.runtime.outages import is_kafka_outage
 
 _MISSING_SERVICE = Expectation(
     "*",
@@ -37,11 +41,17 @@ def expect_broker_outage() -> None:
     expect("*", r"Connect to \S+ failed|Disconnected|brokers are down")
     # redis-py has a full stop before these words.
     expect("*", r"(?<!\. )(Connection refused|Connection reset by peer|Broken pipe|Connect call failed)")
-    expect("*", r"Broker handle destroyed")
+    expect("*", _kafka_outages())
     expect("*", r"_TRANSPORT|transport failure|_ALL_BROKERS_DOWN|_WAIT_COORD|Failed to acquire idempotence PID")
     expect("*", r"Broker: (Not leader|Not coordinator|Leader not available|Coordinator|Not enough in-sync)")
     expect("*", r"keeps trying: .*(has no leader|the cluster is starting|closed the connection)")
     expect("web*", r"a part of the page is missing: .*(does not answer|no broker)|the queue \S+ cannot be counted")
+
+
+def _kafka_outages() -> str:
+    """Return a pattern for librdkafka's texts of the errors that the services take for an outage."""
+    errors = (KafkaError(code) for name, code in vars(KafkaError).items() if name.isupper())
+    return "|".join(re.escape(error.str()) for error in errors if is_kafka_outage(error))
 
 
 def expect_valkey_outage() -> None:

@@ -71,7 +71,7 @@ _BEGAN_AT = pytest.StashKey[float]()
 
 
 def watch(owner: object, read_lines: ReadLines) -> Watch:
-    """Judge these logs for as long as `owner` exists, to which `read_lines` must not refer. Outside pytest, nothing is judged."""
+    """Judge these logs for as long as `owner` exists, to which `read_lines` must not refer."""
     _watches.append(Watch(owner, read_lines))
     return _watches[-1]
 
@@ -91,8 +91,9 @@ def _is_allowed(problem: Problem, allowed: Iterable[Expectation]) -> bool:
     return is_caused_by_machine(problem) or any(expectation.covers(problem) for expectation in allowed)
 
 
-def _judge(item: pytest.Item) -> None:
-    found = [problem for each in _watches for problem in each.take_unexpected(_expected, item.stash[_BEGAN_AT])]
+def judge(test_began_at: float = 0.0) -> None:
+    """Fail if a board has logged an unexpected problem. A test's program that runs outside pytest calls this itself."""
+    found = [problem for each in _watches for problem in each.take_unexpected(_expected, test_began_at)]
     if distinct := list(dict.fromkeys(found)):
         shown = "\n".join(f"{problem.process}: {problem.text}" for problem in distinct[:SHOWN_PROBLEMS_MAX])
         advice = "Mend the cause, or call log_guard.expect if the test provokes it."
@@ -107,7 +108,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     yield  # If the test itself fails, its logs are judged after its fixtures.
-    _judge(item)
+    judge(item.stash[_BEGAN_AT])
 
 
 @pytest.hookimpl(wrapper=True)
@@ -116,7 +117,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, None, None]:
         yield
     finally:
         try:
-            _judge(item)
+            judge(item.stash[_BEGAN_AT])
         finally:
             _end_test()
 
