@@ -57,6 +57,8 @@ def _kafka_outages() -> str:
 def expect_valkey_outage() -> None:
     expect("*", r"Error \d+ (connecting to|while writing to socket)|Connection closed by server|Error while reading from")
     expect("*", r"is loading the dataset in memory|network:(Connection|BusyLoading)Error")  # The second is redis-py's `repr`.
+    # A process that has not read the service key before the outage cannot send or check it. The job that needs it runs again.
+    expect("web*", r"runs again in .*(401: Authentication credentials were not provided|the service key is not the one)")
 
 
 def expect_full_valkey() -> None:
