@@ -2,8 +2,10 @@
 
 from typing import Any
 
+import log_guard
 import requests
 from exercises import ACCOUNT, TIMEOUT_SECONDS, Reader, apply_diff, is_diff, sections
+from expected_outages import expect_service_outage
 from getting_started import PYTHON
 from waiting import wait_until
 
@@ -12,6 +14,7 @@ PAGE = "docs/add-a-field.md"
 
 def add_the_field(reader: Reader) -> None:
     """Do all that follows the board's start."""
+    _expect_a_half_added_field()
     reader.log_in()
     # With a post in the log, the consumers have something to read again while the field is only half added.
     assert reader.submit("/b/free/new", {"board": "free", "title": "cormorant", "content": "An older post"}).history
@@ -33,6 +36,16 @@ def add_the_field(reader: Reader) -> None:
     _use_the_subtitle(reader)
     assert _found(reader, "cormorant") == ["An older post"]
     assert "There are no dead letters." in reader.get("/console/dead-letters").text
+
+
+def _expect_a_half_added_field() -> None:
+    """The board reloads after each step, so a template may be ahead of its form, and a model ahead of its migration."""
+    expect_service_outage()
+    log_guard.expect("*", "declares the text subtitle; add it to Entry", traceback=True)
+    log_guard.expect("supervisor", r"search worker does not start \(exit status 1\)")
+    log_guard.expect("web*", "Key 'subtitle' not found in 'ArticleForm'", traceback=True)
+    log_guard.expect("article*", r"no such column: article\.subtitle|column article\.subtitle does not exist", traceback=True)
+    log_guard.expect("article", "django.request: Internal Server Error: /v1/")  # It follows the traceback above.
 
 
 def _runs_the_new_code(reader: Reader) -> bool:
