@@ -66,7 +66,8 @@ def test_board_keeps_working_and_private_posts_stay_hidden_after_a_lossy_failove
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
     expect_valkey_outage()
-    log_guard.expect("*", "No master found|The previous master is now a slave|You can't write against a read only replica")
+    log_guard.expect("*", "No master found|MasterNotFoundError|The previous master is now a slave")
+    log_guard.expect("*", "You can't write against a read only replica")
     directory = tmp_path_factory.mktemp
     with valkey(directory("primary")) as primary, valkey(directory("replica")) as second, second.client() as replica:
         replicate(replica, primary)

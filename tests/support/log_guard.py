@@ -12,6 +12,7 @@ import weakref
 from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from pathlib import Path
 
 import pytest
 from log_problems import Problem, find_problems
@@ -41,8 +42,9 @@ class Expectation:
 class Watch:
     """The problems in one board's logs that have not been judged yet, and what earlier tests have expected of that board."""
 
-    def __init__(self, owner: object, read_lines: ReadLines) -> None:
+    def __init__(self, owner: object, read_lines: ReadLines, directory: Path | None = None) -> None:
         self.owner = weakref.ref(owner)
+        self.directory = directory
         self._read_lines = read_lines
         self._lock = threading.Lock()  # Tests also run commands in threads.
         self._problems: list[Problem] = []
@@ -70,10 +72,17 @@ _expected: set[Expectation] = set()  # By the test that is running.
 _BEGAN_AT = pytest.StashKey[float]()
 
 
-def watch(owner: object, read_lines: ReadLines) -> Watch:
+def watch(owner: object, read_lines: ReadLines, directory: Path | None = None) -> Watch:
     """Judge these logs for as long as `owner` exists, to which `read_lines` must not refer."""
-    _watches.append(Watch(owner, read_lines))
+    _watches.append(Watch(owner, read_lines, directory))
     return _watches[-1]
+
+
+def read_directory(directory: Path, *excused: Expectation) -> None:
+    """Call `Watch.read` for the logs in a directory. It has several watches if a test has made several objects for one board."""
+    for each in _watches:
+        if each.directory == directory:
+            each.read(*excused)
 
 
 def expect(process: str, pattern: str, *, traceback: bool = False) -> None:

@@ -180,7 +180,7 @@ class EmbeddedBoard(RunningBoard):
             self.environment["BOARD_BOOTSTRAP_SERVERS"] = external_broker
         self._staff_token, self._reuse_token_until = "", 0.0
         self.log_files = LogFiles(self.layout.log_directory)
-        self._log_watch = log_guard.watch(self, self.log_files.new_lines)
+        log_guard.watch(self, self.log_files.new_lines, self.layout.log_directory)
 
     def run(self, command: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
         """Run `./board COMMAND --data … ARGUMENTS` and return the finished process, whatever its exit status."""
@@ -195,7 +195,7 @@ class EmbeddedBoard(RunningBoard):
         elif command in ("stop", "restart"):
             for name in arguments:
                 expect_outage(name)
-        self._log_watch.read()  # `up`, `purge` and `reset` empty logs.
+        log_guard.read_directory(self.layout.log_directory)  # `up`, `purge` and `reset` empty logs.
         done = subprocess.run(
             self.command(command, *arguments),
             env=self.environment,
@@ -206,7 +206,7 @@ class EmbeddedBoard(RunningBoard):
             check=False,
         )
         if command in ("up", "down"):
-            self._log_watch.read(*START_AND_STOP)
+            log_guard.read_directory(self.layout.log_directory, *START_AND_STOP)
         return done
 
     def command(self, command: str, *arguments: str) -> list[str]:

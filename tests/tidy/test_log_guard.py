@@ -148,6 +148,19 @@ def test_lines_of_an_outage_may_come_late_but_not_for_ever() -> None:
     assert watch.take_unexpected(set(), test_began_at=101) == [Problem("web", REFUSED)]
 
 
+def test_start_is_excused_for_every_watch_of_its_directory_and_for_no_other(monkeypatch, tmp_path):
+    monkeypatch.setattr(log_guard, "_watches", [])
+    directories = [tmp_path / "restored", tmp_path / "restored", tmp_path / "other"]
+    watches = [log_guard.watch(LogFiles, LogFiles(directory).new_lines, directory) for directory in directories]
+    for directory in set(directories):
+        directory.mkdir()
+        (directory / "web.log").write_text(f"{REFUSED}\n")
+
+    log_guard.read_directory(tmp_path / "restored", Expectation("web", "Connection refused"))
+
+    assert [len(watch.take_unexpected(set(), 0.0)) for watch in watches] == [0, 0, 1]
+
+
 SESSION = """
 import pytest
 from log_guard import expect, watch
