@@ -223,7 +223,7 @@ def rows_of(html):
             id_of(row),
             title_of(row),
             re.search(r'class="person"[^>]*>([^<]*)', row)[1],
-            row.partition(">")[0].endswith('class="unread"'),
+            'class="unread"' in row.partition(">")[0],
             int("".join(re.findall(r'class="plus">\+(\d+)', row)) or 0),
         )
         for row in list_elements(html, "posts")
