@@ -366,6 +366,9 @@ def test_data_survives_down_and_up_including_a_database_without_its_own_role(pro
     article_id = board.post("다시 만나요")["id"]
     board.comment(article_id)
     wait_until(lambda: board.made("read-view", "GET", f"articles/{article_id}")["comment_count"] == 1, "the comment", 120)
+    # The service still runs when its role is taken away.
+    log_guard.expect("article*", "permission denied for table|Internal Server Error: /v1/", traceback=True)
+    log_guard.expect("postgres", "permission denied for table")
     as_before = "REASSIGN OWNED BY article TO board; DROP ROLE article; GRANT CONNECT ON DATABASE article TO PUBLIC"
     project.inside("postgres", "psql", "--username", "board", "article", "--command", as_before)
     project.run("down", "--timeout", "15")

@@ -5,6 +5,9 @@ each failing part to a description. `database_at(url)` points Django's default d
 server; without it, VALKEY_URL names an address at which nothing listens.
 """
 
+import queue
+import socket
+import struct
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -50,6 +53,26 @@ def test_livez_returns_200(url: str) -> None:
     answer = requests.get(f"{url}/livez", timeout=30)
     assert (answer.status_code, answer.json()) == (200, {"status": "ok"})
     assert answer.headers["Content-Type"] == "application/json"
+
+
+def test_a_probe_that_gives_up_causes_no_traceback(capsys):
+    handlers, probe_has_left = queue.Queue(), threading.Event()
+
+    def slow_check():
+        handlers.put(threading.current_thread())
+        probe_has_left.wait(30)
+        return {}
+
+    server = HealthServer("127.0.0.1", 0, slow_check)
+    server.start()
+    with socket.create_connection(("127.0.0.1", server.port)) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # Closing resets the connection.
+        probe.sendall(b"GET /readyz HTTP/1.0\r\n\r\n")
+        handler = handlers.get(timeout=30)
+    probe_has_left.set()
+    handler.join(30)
+    server.stop()
+    assert "Traceback" not in capsys.readouterr().err
 
 
 def test_a_worker_is_ready_when_nothing_is_missing(url: str) -> None:
