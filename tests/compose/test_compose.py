@@ -378,4 +378,5 @@ def test_data_survives_down_and_up_including_a_database_without_its_own_role(pro
     assert board.made("read-view", "GET", f"articles/{article_id}")["comment_count"] == 1
     later = board.post("그 뒤에")["id"]
     wait_until(lambda: is_projected(board, later), "a later post in the projection", 120)
+    log_guard.expect("postgres", "permission denied for database|password authentication failed")
     assert project.inside("comment", "python3", "-c", TRY_ALL_LOGINS, *SERVICES_WITH_DATABASE) == "comment comment off"
