@@ -1,6 +1,6 @@
 """`./board check`: finds the mistakes that need no running system, in parallel, and prints one line for each step.
 
-It runs ruff, djade, mypy, import-linter, Django's deployment checks, and the tests of the style rules and of the released names.
+It runs ruff, djade, mypy, import-linter, Django's deployment checks, and the tests of the style rules.
 `./board check SERVICE` runs only the steps about that service and the events, and the check of the layers.
 """
 
@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from board_cli.services import ROOT, SERVICES, Service
-from suites import RELEASED_NAMES, STYLE_RULES
+from suites import STYLE_RULES
 
 BIN = Path(sys.executable).parent
 # Django packages get one mypy run each, because each service has its own settings module.
@@ -82,7 +82,6 @@ def layers() -> str:
 STEPS = (
     *lint("."),
     tests("style rules", "tests/tidy", STYLE_RULES),
-    tests("released names", "tests/promises", RELEASED_NAMES),
     Step("types of the packages without Django (mypy --strict)", ("mypy",)),
     *(django_types(path, settings_module) for path, settings_module in DJANGO.items()),
     *(deployment(service) for service in SERVICES.values()),

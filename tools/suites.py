@@ -27,8 +27,6 @@ class Suite:
     # If two suites share a directory, these are the paths in it that this suite includes and excludes.
     only: tuple[str, ...] = ("",)
     without: tuple[str, ...] = ()
-    # Names from earlier releases that still select this suite.
-    former_names: tuple[str, ...] = ()
     # Its soak tests need the whole machine, so in that tier no other suite runs beside it.
     alone: bool = False
     # None of its tests waits for a real clock, so in the ci and full tiers it runs beside all others, on the CPU that they leave.
@@ -37,7 +35,7 @@ class Suite:
     @property
     def words(self) -> set[str]:
         """The names that select this suite on the command line."""
-        return {self.name, self.name.partition(".")[0], self.kind, *self.former_names}
+        return {self.name, self.name.partition(".")[0], self.kind}
 
     @property
     def arguments(self) -> list[str]:
@@ -89,9 +87,8 @@ WEB_PAGES = ("tests/console", "tests/pages")
 # These tests start no container, so they need not run alone like the rest of their directory.
 COMPOSE_FILES = ("test_file.py", "test_reload_script.py", "test_versions.py")
 
-# `./board check` runs these files of tests/tidy and tests/promises, so their suites leave them out.
+# `./board check` runs these files of tests/tidy, so that suite leaves them out.
 STYLE_RULES = ("test_templates.py", "test_tidy.py")
-RELEASED_NAMES = ("test_names.py",)
 
 # The longest suites come first, so that the parallel runs end at about the same time.
 SUITES = (
@@ -126,8 +123,8 @@ SUITES = (
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
     Suite("celery", "unit", "libs/celery/tests"),
     Suite("web.pages", "services", "services/web", only=WEB_PAGES),
-    Suite("promises", "promises", "tests/promises", without=RELEASED_NAMES),
-    Suite("cli", "unit", "cli/tests", former_names=("demo",)),
+    Suite("promises", "promises", "tests/promises"),
+    Suite("cli", "unit", "cli/tests"),
     *(Suite(name, "services", f"services/{name}") for name in SERVICES if name != "web"),
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     Suite("cluster", "unit", "libs/cluster/tests"),

@@ -15,8 +15,8 @@ from syntax_trees import statements
 
 ROOT = Path(__file__).resolve().parents[2]
 FILES = sorted(path.relative_to(ROOT) for path in contents(ROOT) if path.is_file())
-# Every distribution has the first two modules by convention. The rest belong to named tuples and to the REST framework.
-NOT_PRIVATE = {"_aliases", "_retired", "_asdict", "_fields", "_make", "_replace", "_request"}
+# These belong to named tuples and to the REST framework.
+NOT_PRIVATE = {"_asdict", "_fields", "_make", "_replace", "_request"}
 CORE_SERVICES = [f"services/{name}/src" for name in ("article", "comment", "popular", "read-view")]
 COPIED_DIRECTORIES = [*CORE_SERVICES, "cli/service_template", "examples"]
 PACKAGES = [f"servicekit.{name}" for name in ("outbox", "inbox", "consuming", "projections")]
@@ -61,7 +61,7 @@ class Source:
                     self.defined.add(name)
                 case ast.Attribute(_, name) if is_private(name):
                     self.attributes.add(name)
-                case ast.Constant(str(string)) if "._" in string and path.name != "_aliases.py":
+                case ast.Constant(str(string)) if "._" in string:
                     self.strings.add(string)
 
 

@@ -7,7 +7,6 @@ The list of exceptions to the length limit is empty and must stay so.
 
 import ast
 import os
-import re
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -86,13 +85,6 @@ def test_no_function_is_longer_than_60_lines() -> None:
             if lines > FUNCTION_LINES_MAX:
                 long_functions.add(f"{relative(path)}:{name}")
     assert long_functions == LONG_FUNCTIONS
-
-
-def test_private_modules_have_a_header_docstring() -> None:
-    """ruff asks this of all other modules (D100, D104), but skips those whose name, or a package's, begins with an underscore."""
-    private = [path for path in sources() if re.search(r"(^|/)_(?!_\w+__\.py)", relative(path))]
-    assert ROOT / "broker/src/tinykraft/_aliases.py" in private
-    assert [relative(path) for path in private if not ast.get_docstring(ast.parse(path.read_text()))] == []
 
 
 def test_no_files_import_each_other() -> None:

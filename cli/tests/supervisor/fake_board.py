@@ -14,7 +14,7 @@ from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.errors import CliError
 from board_cli.processes import liveness
 from board_cli.startup import feature_levels, prepare, stores
-from board_cli.supervisor import _restarting, supervisor
+from board_cli.supervisor import restarting, supervisor
 from tinykraft.testing.ports import free_ports
 
 CHILD = """
@@ -76,7 +76,7 @@ def main() -> int:
         liveness.PERIOD_SECONDS = supervisor.IDLE_SECONDS = 0.1
         liveness.FAILURE_THRESHOLD = 20
     if seconds := os.environ.get("FAKE_BOARD_BACKOFF_SECONDS"):
-        _restarting.BACKOFF_FIRST_SECONDS = float(seconds)
+        restarting.BACKOFF_FIRST_SECONDS = float(seconds)
     try:
         supervisor.Supervisor(FakeLayout(Path(sys.argv[1]), int(sys.argv[2])), say=lambda text: print(text, flush=True)).run(
             on_ready=lambda: print("ready", flush=True)

@@ -6,7 +6,7 @@
 
 import pytest
 from board_events import article, catalog, comment, fields
-from board_events._optional import optional_fields
+from board_events.optional import optional_fields
 
 TEXTS = {
     **dict.fromkeys((article.CREATED, article.UPDATED), fields.PostTexts),

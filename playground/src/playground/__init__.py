@@ -1,7 +1,1 @@
 """The Python side of the browser playground: simulated Kafka brokers that run in Pyodide. The JavaScript in `web/` draws them."""
-
-from tinykraft_wire.aliases import install
-
-from playground._aliases import ALIASES
-
-install(ALIASES)

@@ -17,8 +17,8 @@ from board_rules.valkey_names import UNSEEN_COUNTS
 from django.test import Client
 from django.utils import timezone
 from notification import badges, selectors, services
-from notification._freshness import Freshness
 from notification.badge_updater import BadgeUpdater
+from notification.freshness import Freshness
 from notification.valkey_names import ALIVE
 from redis import ResponseError
 from service_suite import NOBODY, client_of

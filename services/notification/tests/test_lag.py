@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 from board_events.topics import PARTITIONS, TOPICS
-from notification._freshness import Freshness
 from notification.badge_updater import BadgeUpdater
+from notification.freshness import Freshness
 from servicekit.consuming.positions import Progress
 from servicekit.projections.reads import now_ms
 
@@ -51,7 +51,7 @@ def test_without_the_owners_only_a_lagging_list_may_be_stale(board: Any, monkeyp
     report(AT_END)
     reported_ms = now_ms()
     for lag_ms, is_stale in ((0, False), (5001, True)):
-        monkeypatch.setattr("notification._freshness.now_ms", lambda lag_ms=lag_ms: reported_ms + lag_ms)
+        monkeypatch.setattr("notification.freshness.now_ms", lambda lag_ms=lag_ms: reported_ms + lag_ms)
         body = board.call_api(MINJI, "get", "notifications")
         assert (body["may_be_stale"], body["items"][0]["title"]) == (is_stale, "제목")
         assert mail_waits(board, comment_id) == is_stale

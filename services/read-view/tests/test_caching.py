@@ -8,7 +8,7 @@ from django.test import Client
 from event_histories import History
 from fake_owners import FakeOwners
 from private_reading import Reading, reading
-from read_view import _caching, results
+from read_view import caching, results
 from read_view import owners as owners_module
 from read_view.projection import SHAPE
 from reading_suite import Feed
@@ -128,4 +128,4 @@ def test_epoch_changes_with_the_scope_and_the_eviction_and_reveals_neither(
     client.set(f"read_view:{SHAPE}.1:cutoff:article", "50:0")
     epochs.append(Client().get(POST)[EPOCH])
     assert len(set(epochs)) == 4
-    assert {len(bytes.fromhex(epoch.removeprefix("read_view:"))) for epoch in epochs} == {_caching.EPOCH_BYTES}
+    assert {len(bytes.fromhex(epoch.removeprefix("read_view:"))) for epoch in epochs} == {caching.EPOCH_BYTES}

@@ -15,9 +15,9 @@ from board_rules import like_versions
 from event_histories import History, left
 from fake_owners import FakeOwners, likers_of
 from missing_tables import errors_with_traceback
-from read_view import _liker_loading, projection, results, tasks
+from read_view import liker_loading, projection, results, tasks
 from read_view import owners as owners_module
-from read_view._liker_loading import LikerLoader
+from read_view.liker_loading import LikerLoader
 from read_view.projection import SHAPE
 from reading_suite import Feed
 from redis import Redis
@@ -190,7 +190,7 @@ def test_read_starts_a_load_and_does_not_wait_for_it(post: History, feed: Feed, 
 def test_load_continues_where_it_stopped(
     post: History, feed: Feed, owners: FakeOwners, requested: list, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_liker_loading, "PAGES_MAX", 2)
+    monkeypatch.setattr(liker_loading, "PAGES_MAX", 2)
     like_by_all(post)
     feed.deliver(counted(post))
     load()
@@ -245,8 +245,8 @@ def test_likes_between_pages_are_not_lost(post: History, feed: Feed, owners: Fak
 
 
 def test_loads_are_bounded_and_pause_after_a_failure(store: ProjectionStore, owners: FakeOwners, monkeypatch) -> None:
-    monkeypatch.setattr(_liker_loading, "QUEUED_MAX", 2)
-    monkeypatch.setattr(_liker_loading, "CIRCUIT_OPEN_SECONDS", 3600)
+    monkeypatch.setattr(liker_loading, "QUEUED_MAX", 2)
+    monkeypatch.setattr(liker_loading, "CIRCUIT_OPEN_SECONDS", 3600)
     loader, gate = LikerLoader(store), threading.Event()
     owners.is_down, owners.before = True, lambda _: gate.wait(30)
     for article_id in ("100", "100", "101", "102"):

@@ -2,10 +2,10 @@
 
 The rest of a board's description is in these modules. Each imports only those in the rows below it.
 
-    _store_processes                  the commands of the brokers and of Valkey
-    _environments, _broker_settings   the services' variables; the brokers' Kafka settings
-    board_config                      the options, which are the fields of `Layout`, and the addresses
-    paths, ports                      `layout.paths` and `layout.port_numbers`
+    store_processes                 the commands of the brokers and of Valkey
+    environments, broker_settings   the services' variables; the brokers' Kafka settings
+    board_config                    the options, which are the fields of `Layout`, and the addresses
+    paths, ports                    `layout.paths` and `layout.port_numbers`
 
 A "drill" is a failure experiment. `service.keys` is true only for web, which serves the Kafka admin pages ("the console").
 """
@@ -15,18 +15,17 @@ import sys
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from board_cli.deployment import _environments
-from board_cli.deployment._former_members import FormerMembers
-from board_cli.deployment._store_processes import broker_process, valkey_process
+from board_cli.deployment import environments
 from board_cli.deployment.board_config import BoardConfig
 from board_cli.deployment.ports import HOST, SERVICE_METRICS_OFFSET
 from board_cli.deployment.preloaded import WEB_MODULES
 from board_cli.deployment.process_spec import ProcessSpec
+from board_cli.deployment.store_processes import broker_process, valkey_process
 from board_cli.services import SERVICES, Service
 
 
 @dataclass(frozen=True)
-class Layout(FormerMembers, BoardConfig):
+class Layout(BoardConfig):
     """A board on one machine, with the command, directory and environment of each of its processes."""
 
     def processes(self) -> list[ProcessSpec]:
@@ -51,11 +50,11 @@ class Layout(FormerMembers, BoardConfig):
 
     def python_env(self) -> dict[str, str]:
         """The part of the services' environment that Python and the C library read when a process starts."""
-        return _environments.python_variables()
+        return environments.python_variables()
 
     def service_env(self, service: Service) -> dict[str, str]:
         """The environment of a service's processes: the same variables as in docker-compose.yml, and the control port's."""
-        return _environments.defaults(self) | self.python_env() | _environments.service_variables(self, service)
+        return environments.defaults(self) | self.python_env() | environments.service_variables(self, service)
 
     def service_directory(self, service: Service) -> Path:
         return service.directory

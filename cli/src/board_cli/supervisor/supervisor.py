@@ -33,19 +33,19 @@ from board_cli.startup.loop_compiler import LoopCompiler
 from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory
 from board_cli.startup.steps import Say
 from board_cli.supervisor import process_api
-from board_cli.supervisor._children import POLL_SECONDS, Children
-from board_cli.supervisor._control_requests import ControlRequests
-from board_cli.supervisor._messages import explain
-from board_cli.supervisor._monitoring import Monitor
-from board_cli.supervisor._reloading import Reloading
-from board_cli.supervisor._restarting import Restarter
-from board_cli.supervisor._starting import Starter
 from board_cli.supervisor.actions import Actions
+from board_cli.supervisor.children import POLL_SECONDS, Children
 from board_cli.supervisor.control import Control
+from board_cli.supervisor.control_requests import ControlRequests
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
 from board_cli.supervisor.http_server import Request, Response
+from board_cli.supervisor.messages import explain
+from board_cli.supervisor.monitoring import Monitor
 from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.supervisor.purge_timer import Timer
+from board_cli.supervisor.reloading import Reloading
+from board_cli.supervisor.restarting import Restarter
+from board_cli.supervisor.starting import Starter
 
 # The pause of the main loop while all children are ready and no drill runs. A signal, such as SIGCHLD, ends it at once.
 IDLE_SECONDS = 3.0

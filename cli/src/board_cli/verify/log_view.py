@@ -15,9 +15,9 @@ from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import TOPICS
-from board_cli.verify._people import People
 from board_cli.verify.causes import Causes, is_imported
 from board_cli.verify.completeness import MARKS, Completeness
+from board_cli.verify.people import People
 
 if TYPE_CHECKING:
     from popular.scoring import RankedCount

@@ -12,7 +12,7 @@ of a service that is not upgraded yet, lack them. A missing one means the same a
 from collections.abc import Mapping
 from typing import Annotated, Any, TypedDict, cast
 
-from board_events._optional import optional_fields
+from board_events.optional import optional_fields
 from board_events.values import Rules
 
 Poll = dict[str, Any]  # Has `question`, `options`, `multiple`, `names_shown` and `closes_at`, and no votes.

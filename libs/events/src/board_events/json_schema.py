@@ -7,7 +7,7 @@ from dataclasses import asdict
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, NotRequired, Required, Union, get_args, get_origin, get_type_hints, is_typeddict
 
-from board_events._optional import optional_fields
+from board_events.optional import optional_fields
 from board_events.values import Rules
 
 Schema = dict[str, Any]

@@ -3,9 +3,3 @@
 The public API is what `outbox`, `inbox`, `consuming`, `projections`, `envelope` and `testing` list in `__all__`, and the few
 modules of optional features that their docstrings name.
 """
-
-from tinykraft_wire.aliases import install
-
-from servicekit._aliases import ALIASES
-
-install(ALIASES)

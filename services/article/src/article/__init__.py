@@ -4,9 +4,3 @@ Views (`api`) validate and serialize. `services.py` has the rules for writing, a
 `events.py` turns rows into events, which are saved in the same transaction as the rows (the transactional outbox pattern).
 The package `upkeep` has the maintenance code, which you can skip at first.
 """
-
-from tinykraft_wire import aliases
-
-from article._aliases import ALIASES
-
-aliases.install(ALIASES)

@@ -25,8 +25,8 @@ from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import body_of, query_of
 
 from notification import badges, selectors, services
-from notification._confirming import confirm
-from notification._freshness import freshness
+from notification.confirming import confirm
+from notification.freshness import freshness
 from notification.models import ARTICLE, KEY_MAX, Kind, Notification, Text
 
 Json = dict[str, Any]

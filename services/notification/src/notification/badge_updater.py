@@ -25,7 +25,7 @@ from servicekit.runtime.outages import is_permanent, log_failure
 from servicekit.runtime.valkey_errors import raise_unless_outage
 
 from notification import badges
-from notification._freshness import store_ends
+from notification.freshness import store_ends
 from notification.models import RETENTION, Broadcast, Decision, Notification
 from notification.valkey_names import ALIVE, WORKERS
 

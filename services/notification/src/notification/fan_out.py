@@ -23,7 +23,7 @@ from servicekit.outbox import idling
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.periodic import Periodic
 
-from notification import _rows, badges, locking
+from notification import badges, locking, model_sql
 from notification.models import ARTICLE, Broadcast, Kind, Notification, Priority, Staff, key_of, where
 
 INTERVAL_SECONDS = 0.5
@@ -55,7 +55,7 @@ _RESTART = """ON CONFLICT (cause) DO UPDATE
 def start_broadcast(broadcast: Broadcast) -> None:
     """Store a broadcast, unless it has no recipients. Call this in the transaction of the event that causes it."""
     if _recipients(broadcast, limit=1, is_for_staff=False):
-        _rows.insert(broadcast, on_conflict=_RESTART)
+        model_sql.insert(broadcast, on_conflict=_RESTART)
         idling.wake_after_commit()
 
 
@@ -147,10 +147,10 @@ def _notify(broadcast: Broadcast, member_ids: list[int]) -> None:
         article_id=article_key,
         mail_priority=Priority.BULK if broadcast.after_id or len(member_ids) > PERSONAL_MAX else Priority.PERSONAL,
     )
-    shared = _rows.column_values(notification)
+    shared = model_sql.column_values(notification)
     del shared["recipient_id"]
     copies = f"SELECT id, {places(shared)} FROM member WHERE id IN ({places(member_ids)}) ORDER BY id"  # noqa: S608 - only placeholders
-    execute(f"INSERT INTO notification (recipient_id, {_rows.quoted(shared)}) {copies}", *shared.values(), *member_ids)
+    execute(f"INSERT INTO notification (recipient_id, {model_sql.quoted(shared)}) {copies}", *shared.values(), *member_ids)
 
 
 class FanOut(Periodic):

@@ -11,7 +11,7 @@ from typing import TypeVar
 from board_rules.name_history import DatedMention
 from django.db import models
 
-from notification import _rows
+from notification import model_sql
 
 # Notifications are deleted after this time. Older causes create none, so a republished event does not bring one back.
 RETENTION = timedelta(days=90)
@@ -28,7 +28,7 @@ def key_of(kind: str, subject_id: int | str) -> str:
 
 def where(model: type[M], condition: str, *values: object) -> list[M]:
     """Return the rows that match a SQL condition. Event handlers use this, because an ORM query costs several times as much."""
-    return _rows.select(model, condition, values)
+    return model_sql.select(model, condition, values)
 
 
 class Beginning(models.Model):

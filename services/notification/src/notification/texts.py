@@ -12,7 +12,7 @@ from django.db.models import Q
 from django.db.models.functions import Coalesce
 from servicekit.envelope import Envelope
 
-from notification import _rows, badges
+from notification import badges, model_sql
 from notification.models import ARTICLE, COMMENT, Decision, Kind, Member, Mention, Notification, PastName, Text, key_of, where
 from notification.notifying import ID_TOLERANCE, Notifier
 
@@ -61,7 +61,7 @@ def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | Non
         text.version = version
         has_mentions = _update_content(text, content, notifier, is_new=stored is None)
     if stored is None:
-        _rows.insert(text)
+        model_sql.insert(text)
     # Most republished texts are unchanged, and need no write.
     elif reveals_writer or old_values != (text.version, text.is_shown, text.excerpt, text.board_id, text.is_emptied):
         text.save()

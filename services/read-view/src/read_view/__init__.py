@@ -4,9 +4,3 @@ This is the read side of CQRS. The service has no database and no models. Its wo
 and builds a projection from them: a denormalized copy in Valkey that can be rebuilt from Kafka's log. `consumers.py` says what
 each event changes, `selectors.py` reads the result, and `fallback.py` fetches what is not there yet.
 """
-
-from tinykraft_wire import aliases
-
-from read_view._aliases import ALIASES
-
-aliases.install(ALIASES)

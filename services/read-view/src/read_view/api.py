@@ -27,8 +27,8 @@ from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField
 from servicekit.rest.parsing import query_of
 from servicekit.rest.problems import NotFound
 
-from read_view import _caching, results, selectors
-from read_view._confirming import confirm_list
+from read_view import caching, results, selectors
+from read_view.confirming import confirm_list
 from read_view.projection import NEW, SORTS
 
 EVICTED = "X-Evicted-Below"  # Articles with lower ids may have been evicted from Valkey.
@@ -196,7 +196,7 @@ class ArticleView(ReadingView):
         if scope.readable([article_id]):
             result = selectors.article_get(str(article_id), **member, **versions)
             if scope.may_read_board(result.body["board_id"]):
-                return _caching.offer_article(_respond(request, result), result, scope)
+                return caching.offer_article(_respond(request, result), result, scope)
         raise NotFound(f"article not found: {article_id}")
 
     def handle_exception(self, exc: Exception) -> Response:
@@ -209,7 +209,7 @@ def _respond_list(request: Request, result: results.Result, board_id: str | None
     scope = scope_of(request)
     readable = selectors.only_readable(result, scope)
     confirmed = confirm_list(readable, scope, board_id)
-    return _caching.offer_list(_respond(request, confirmed), confirmed)
+    return caching.offer_list(_respond(request, confirmed), confirmed)
 
 
 def _respond(request: HttpRequest | Request, result: results.Result) -> HttpResponse:

@@ -1,7 +1,7 @@
 """Pure functions for the ids of the members who like an article, with which a member's read needs no other service.
 
 Each liker is an entry beside the article's document, and the entry STATE says how far these can be trusted. They follow the like
-events one version at a time. Where they cannot, `projection.change` drops them all, and `_liker_loading` fetches them again.
+events one version at a time. Where they cannot, `projection.change` drops them all, and `liker_loading` fetches them again.
 So no id stays whose unlike was missed, and the deletion of an account, which takes back each of its likes, leaves none.
 """
 

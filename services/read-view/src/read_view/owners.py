@@ -30,8 +30,8 @@ from servicekit.runtime import crash_points
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 
 from read_view import projection
-from read_view._liker_loading import LikerLoader
 from read_view.documents import Document
+from read_view.liker_loading import LikerLoader
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 5.0  # How long a caller of `articles` waits for both services together.

@@ -23,7 +23,7 @@ from servicekit.projections import ReadResult, may_be_evicted
 from servicekit.rest.problems import NotFound, Unavailable
 
 from read_view import fallback, likers, projection
-from read_view._confirming import confirm_article
+from read_view.confirming import confirm_article
 from read_view.documents import Document
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, NEW
 from read_view.results import (

@@ -12,7 +12,7 @@ from servicekit.consuming.positions import Step
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import Envelope
 
-from search._batch import BatchEntries
+from search.batch import BatchEntries
 from search.consumers import group
 from search.entries import ARTICLE, Entry
 from search.positions import IndexPositions

@@ -14,28 +14,20 @@ from typing import TYPE_CHECKING
 from servicekit.exports import lazy_exports
 
 __all__ = [
-    "Change",
     "ConsumerGroup",
     "DependencyDown",
-    "DocumentProjection",
-    "Found",
     "GroupConsumer",
     "Partition",
     "PositionMoved",
     "Positions",
     "Projection",
-    "ProjectionStore",
-    "Ranking",
-    "ReadResult",
     "Rebuild",
     "RebuildFailed",
     "Rebuilt",
-    "Reference",
     "RetryLater",
     "RetryPolicy",
     "Step",
     "StoreBroken",
-    "live_store",
 ]
 
 if TYPE_CHECKING:
@@ -44,18 +36,6 @@ if TYPE_CHECKING:
     from servicekit.consuming.rebuild import Rebuild, RebuildFailed, Rebuilt
     from servicekit.consuming.retries import RetryLater, RetryPolicy
     from servicekit.consuming.runner import GroupConsumer
-
-    # Released programs import these from here, which `_aliases` allows.
-    from servicekit.projections import (
-        Change,
-        DocumentProjection,
-        Found,
-        ProjectionStore,
-        Ranking,
-        ReadResult,
-        Reference,
-        live_store,
-    )
 else:
     __getattr__ = lazy_exports(
         __name__,

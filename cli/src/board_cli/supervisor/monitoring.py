@@ -13,9 +13,9 @@ from board_cli.errors import CliError
 from board_cli.processes import newer_shape
 from board_cli.processes.log_rotation import LogRotator
 from board_cli.startup.steps import Check, Say
-from board_cli.supervisor._children import POLL_SECONDS, Children
-from board_cli.supervisor._messages import end_of_log
-from board_cli.supervisor._restarting import Restarter
+from board_cli.supervisor.children import POLL_SECONDS, Children
+from board_cli.supervisor.messages import end_of_log
+from board_cli.supervisor.restarting import Restarter
 from board_cli.waiting import Reminder, StallTimeout
 
 READY_TIMEOUT_SECONDS = 120.0

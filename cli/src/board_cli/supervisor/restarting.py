@@ -12,10 +12,10 @@ from board_cli.drills import journal
 from board_cli.errors import CliError
 from board_cli.processes.child import Child
 from board_cli.startup.steps import Say
-from board_cli.supervisor._children import Children
-from board_cli.supervisor._control_requests import ControlRequests
-from board_cli.supervisor._messages import end_of_log, explain
-from board_cli.supervisor._reloading import Reloading
+from board_cli.supervisor.children import Children
+from board_cli.supervisor.control_requests import ControlRequests
+from board_cli.supervisor.messages import end_of_log, explain
+from board_cli.supervisor.reloading import Reloading
 
 # A child that dies this many times in a row before it is ready cannot start: `up` gives up with the end of its log;
 # a board that was ready reports it once and continues to retry.

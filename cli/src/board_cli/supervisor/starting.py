@@ -14,8 +14,8 @@ from board_cli.services import SERVICES
 from board_cli.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice
 from board_cli.startup.preconditions import CLUSTER_FILE, check_ports
 from board_cli.startup.steps import Check, Say, run_in_fork
-from board_cli.supervisor._children import Children
-from board_cli.supervisor._monitoring import Monitor
+from board_cli.supervisor.children import Children
+from board_cli.supervisor.monitoring import Monitor
 from board_cli.upkeep import republishing
 
 

@@ -6,8 +6,8 @@ tinykraft is this project's broker. `inherited()` is the allowed part of the she
 from pathlib import Path
 
 from board_cli.deployment import apache_kafka
-from board_cli.deployment._broker_settings import broker_settings
 from board_cli.deployment.board_config import BoardConfig
+from board_cli.deployment.broker_settings import broker_settings
 from board_cli.deployment.inherited import inherited
 from board_cli.deployment.ports import HOST
 from board_cli.deployment.preloaded import BROKER_MODULES

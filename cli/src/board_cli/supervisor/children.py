@@ -1,7 +1,7 @@
 """The supervisor's child processes: which there are, how they start and stop, and the state file that lists them.
 
 Whoever changes a child's state calls `save_state`, because other commands follow the board through that file.
-When a child starts is decided in `_starting` and `_restarting`.
+When a child starts is decided in `starting` and `restarting`.
 """
 
 import signal

@@ -15,9 +15,9 @@ from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
 from board_cli.services import Service
 from board_cli.startup.steps import Say
-from board_cli.supervisor._children import Children
-from board_cli.supervisor._reloading import Reloading
 from board_cli.supervisor.action_effects import StoppedChild
+from board_cli.supervisor.children import Children
+from board_cli.supervisor.reloading import Reloading
 
 
 class ControlRequests:
