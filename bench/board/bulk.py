@@ -69,7 +69,7 @@ def multiply(board: PostgresqlBoard, times: int, log: Callable[[str], None]) -> 
             for table, changes in tables.items():
                 log(f"{database}: {_copy_rows(connection, table, changes, shifts_ms):,} rows added to {table}")
             connection.execute("VACUUM ANALYZE")
-    with Redis(port=board.layout.valkey_port, decode_responses=True) as client:
+    with Redis(port=board.layout.port_numbers.valkey_port, decode_responses=True) as client:
         _copy_documents(client, shifts_ms)
         log(f"valkey: {client.dbsize():,} keys")
 

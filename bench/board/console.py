@@ -104,7 +104,7 @@ def viewers(board: EmbeddedBoard, number: int) -> Iterator[Callable[[], None]]:
 
 def stop_sampler(board: EmbeddedBoard) -> None:
     """Stop the sampler now; otherwise it continues for 15 seconds after the last viewer has left."""
-    with Redis(port=board.layout.valkey_port) as valkey:
+    with Redis(port=board.layout.port_numbers.valkey_port) as valkey:
 
         def has_stopped() -> bool:
             valkey.delete(SNAPSHOTS_WANTED)
@@ -173,7 +173,7 @@ def history(seconds: int) -> Figures:
 
 def full_history_mb(board: EmbeddedBoard) -> float:
     """Fill each resolution with copies of the newest sample, and return the memory that they take in Valkey."""
-    with Redis(port=board.layout.valkey_port) as valkey:
+    with Redis(port=board.layout.port_numbers.valkey_port) as valkey:
         newest = store.samples(valkey, store.RESOLUTIONS[0], 0, int(time.time() * 1000))[-1]
         for resolution in store.RESOLUTIONS:
             for age_seconds in range(resolution.kept_seconds, 0, -resolution.step_seconds):
@@ -201,7 +201,7 @@ def new_leaders(board: EmbeddedBoard, page: Page, kills: int) -> Figures:
 
 def seconds_to_new_leaders(board: EmbeddedBoard, page: Page, node_id: int) -> float:
     """Kill a broker and time the page's update. Holding it as a drill does avoids the supervisor's restart backoff."""
-    name, journal = board.layout.broker_name(node_id), Journal(board.layout.drill_journal)
+    name, journal = board.layout.broker_name(node_id), Journal(board.layout.paths.drill_journal)
     taken = drill_lock.take(board.layout, "bench", by="bench", replicas=board.layout.brokers)
     try:
         journal.hold(name)

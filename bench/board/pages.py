@@ -134,7 +134,7 @@ def round_trips(board: EmbeddedBoard) -> Figures:
     The workers keep running, because without them read-view confirms its results. The median leaves out their own round trips.
     """
     reader, figures = Reader(board), Figures()
-    valkey = Redis(port=board.layout.valkey_port)
+    valkey = Redis(port=board.layout.port_numbers.valkey_port)
     pages = [page for page in sample_pages(board) if page.service == "read-view"]
     for page in pages:
         counts = []
@@ -168,7 +168,7 @@ def memory(board: EmbeddedBoard) -> Figures:
 
 def popular_memory(board: EmbeddedBoard) -> Figures:
     """Measure popular's keys on a freshly seeded board, whose posts are all recent enough to be kept."""
-    with Redis(port=board.layout.valkey_port) as valkey:
+    with Redis(port=board.layout.port_numbers.valkey_port) as valkey:
         sizes = [valkey.memory_usage(key, samples=0) or 0 for key in valkey.keys("popular:*")]
     assert len(sizes) >= history.POSTS, f"popular has only {len(sizes)} keys"
     return {POPULAR_MEMORY: sum(sizes) / history.POSTS}

@@ -61,7 +61,7 @@ def _fill(board: EmbeddedBoard) -> None:
 
 
 def _count(board: EmbeddedBoard, cause: str) -> int:
-    with closing(sqlite3.connect(board.layout.database_file(SERVICES["notification"]))) as database:
+    with closing(sqlite3.connect(board.layout.paths.database_file(SERVICES["notification"]))) as database:
         return database.execute("SELECT count(*) FROM notification WHERE cause = ?", [cause]).fetchone()[0]
 
 

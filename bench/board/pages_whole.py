@@ -70,7 +70,7 @@ def start(layout: Layout, program: str) -> tuple[float, float]:
         took = time.monotonic() - began
         process.terminate()
         process.communicate(timeout=TIMEOUT_SECONDS)
-    assert is_ready, f"the board did not start; see {layout.log_directory}"
+    assert is_ready, f"the board did not start; see {layout.paths.log_directory}"
     return took, _children_cpu() - used
 
 

@@ -172,7 +172,7 @@ def finish_background_work(board: PostgresqlBoard) -> None:
     """Let PostgreSQL and Valkey finish writing, which would otherwise inflate the idle CPU time that is subtracted."""
     with board.connect("postgres") as connection:
         connection.execute("CHECKPOINT")
-    with Redis(port=board.layout.valkey_port) as client:
+    with Redis(port=board.layout.port_numbers.valkey_port) as client:
         wait_until(lambda: not client.info("persistence")["aof_rewrite_in_progress"], "Valkey's AOF rewrite", TIMEOUT_SECONDS)
 
 
@@ -225,7 +225,7 @@ def sizes(board: PostgresqlBoard) -> Figures:
     with board.connect("postgres") as connection:
         for name in DATABASES:
             figures[f"database of {name}, MB"] = connection.execute("SELECT pg_database_size(%s)", [name]).fetchone()[0] / 1e6
-    with Redis(port=board.layout.valkey_port) as client:
+    with Redis(port=board.layout.port_numbers.valkey_port) as client:
         figures["memory of Valkey, MB"] = client.info("memory")["used_memory"] / 1e6
     segments = (board.layout.data / board.broker_names()[0]).rglob("*-topic-?/*.log")
     return figures | {"events on one broker, MB": sum(path.stat().st_size for path in segments) / 1e6}

@@ -12,9 +12,9 @@ def test_the_baseline_gets_ready_without_web(tmp_path):
     board = EmbeddedBoard(tmp_path)
     with board.reserved_ports:
         pages.start_seconds(board)  # Only a start with web creates the keys.
-        for log in board.layout.log_directory.glob("*.log"):
+        for log in board.layout.paths.log_directory.glob("*.log"):
             log.unlink()
         pages.start_seconds(board, "web")
-    started = {log.stem for log in board.layout.log_directory.glob("*.log")}
+    started = {log.stem for log in board.layout.paths.log_directory.glob("*.log")}
     assert "article" in started
     assert "web" not in started

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.__main__ import COMMAND_GROUPS, build_parser, main
-from board_cli.deployment.layout import PORT_BASE
+from board_cli.deployment.ports import PORT_BASE
 from board_cli.errors import CliError
 from board_cli.services import ROOT
 

@@ -144,7 +144,7 @@ def staff(visitor: NewVisitor, board: EmbeddedBoard) -> Visitor:
 
 @pytest.fixture
 def valkey(board: EmbeddedBoard) -> Iterator[Redis]:
-    with Redis(port=board.layout.valkey_port, decode_responses=True) as client:
+    with Redis(port=board.layout.port_numbers.valkey_port, decode_responses=True) as client:
         yield client
 
 

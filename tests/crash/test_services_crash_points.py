@@ -93,7 +93,7 @@ def board(tmp_path_factory: pytest.TempPathFactory, crash_switch: CrashSwitch) -
 @pytest.fixture
 def author(board: EmbeddedBoard) -> Iterator[Author]:
     """Yield an author who writes to a new message board (a list of articles) that no other test uses."""
-    with closing(Ledger(board.layout.ledger_directory / f"crash-{uuid.uuid4()}.jsonl")) as ledger:
+    with closing(Ledger(board.layout.paths.ledger_directory / f"crash-{uuid.uuid4()}.jsonl")) as ledger:
         yield Author(board, ledger)
 
 

@@ -31,7 +31,7 @@ def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
 
 
 def acknowledged_writes(board: EmbeddedBoard) -> int:
-    return sum(1 for _ in read_ledgers(board.layout.ledger_directory))
+    return sum(1 for _ in read_ledgers(board.layout.paths.ledger_directory))
 
 
 @contextmanager
@@ -61,7 +61,7 @@ def assert_recovered(board: EmbeddedBoard) -> None:
 
 
 def valkey(board: EmbeddedBoard) -> Redis:
-    return Redis(host="127.0.0.1", port=board.layout.valkey_port, socket_timeout=10)
+    return Redis(host="127.0.0.1", port=board.layout.port_numbers.valkey_port, socket_timeout=10)
 
 
 @pytest.mark.soak

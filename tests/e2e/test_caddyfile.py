@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.compose import caddyfile
-from board_cli.deployment.layout import HOST
+from board_cli.deployment.ports import HOST
 from board_cli.services import ROOT, SERVICES
 from peers.caddy import Caddy
 from prerequisites import needs_clone

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import requests
-from board_cli.deployment.layout import HOST
+from board_cli.deployment.ports import HOST
 from peers import nginx
 from peers.caddy import CADDYFILE, Caddy
 from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard, given_board

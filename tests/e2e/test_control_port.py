@@ -72,8 +72,8 @@ def assert_healthy(board: EmbeddedBoard) -> None:
 
 
 def ask(board: EmbeddedBoard, method: str, order: dict[str, Any] | None = None) -> tuple[int, dict[str, Any]]:
-    token = board.layout.control_token_file.read_text()
-    url = f"http://127.0.0.1:{board.layout.control_port}/run"
+    token = board.layout.paths.control_token_file.read_text()
+    url = f"http://127.0.0.1:{board.layout.port_numbers.control_port}/run"
     answer = requests.request(method, url, json=order, headers={"Authorization": f"Bearer {token}"}, timeout=30)
     return answer.status_code, answer.json()
 
@@ -111,7 +111,7 @@ def test_board_down_ends_a_drill_and_the_processes_that_it_paused(board: Embedde
     with broken(board) as drill:
         pids = [
             process["pid"]
-            for process in json.loads(board.layout.state_file.read_text())["processes"]
+            for process in json.loads(board.layout.paths.state_file.read_text())["processes"]
             if process["pid"] is not None
         ]
         board.down()

@@ -46,21 +46,21 @@ def copy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SourceCopy]:
 
 
 def output(copy: SourceCopy) -> str:
-    return copy.layout.log_file("supervisor").read_text()
+    return copy.layout.paths.log_file("supervisor").read_text()
 
 
 def save(copy: SourceCopy, path: Path, text: str) -> None:
     """Save by renaming, and keep the file's time, so that its bytecode looks current. Return once the reload has begun."""
     expect_service_outage()  # The reload stops services.
     reloads = output(copy).count("; reloading ")
-    state_written = copy.layout.state_file.stat().st_mtime_ns
+    state_written = copy.layout.paths.state_file.stat().st_mtime_ns
     temporary = path.with_suffix(".tmp")
     temporary.write_text(text, "utf-8")
     shutil.copystat(path, temporary)
     temporary.replace(path)
     if path.suffix == ".py":
         wait_until(lambda: output(copy).count("; reloading ") > reloads, "the notice of the reload")
-        wait_until(lambda: copy.layout.state_file.stat().st_mtime_ns != state_written, "the reload")
+        wait_until(lambda: copy.layout.paths.state_file.stat().st_mtime_ns != state_written, "the reload")
 
 
 @contextmanager

@@ -102,7 +102,7 @@ def drill(board: EmbeddedBoard, name: str, *options: str) -> Run:
     assert run.steps and all(step[language] for step in run.steps for language in LANGUAGES)
     drawn = [event for step in run.steps for event in step.get("events", ()) if "label" in event]
     assert len({(event["role"], event["lane"]) for event in drawn}) >= 2, "its timeline has several lanes"
-    assert not board.layout.drill_journal.exists()
+    assert not board.layout.paths.drill_journal.exists()
     board.wait_ready()
     after = complete_snapshot(board)
     assert after.in_sync and after.alive == before.alive

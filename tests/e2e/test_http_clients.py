@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 
 import pytest
 import requests
-from board_cli.deployment.layout import HOST
+from board_cli.deployment.ports import HOST
 from board_rules.text_limits import CONTENT_MAX
 from peers.caddy import Caddy
 from peers.http_clients import AT_ONCE, CLIENTS, Place, Request, Response, Send

@@ -43,7 +43,7 @@ def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, 
         return int(board.made("read-view", "GET", f"articles/{article_id}")["like_count"]), popular.get(article_id)
 
     wait_until(lambda: like_counts() == (20, 20), "the likes in both projections")
-    with Redis(host="127.0.0.1", port=board.layout.valkey_port, decode_responses=True) as valkey:
+    with Redis(host="127.0.0.1", port=board.layout.port_numbers.valkey_port, decode_responses=True) as valkey:
         corrupt_as_documented(board, article_id)
         # "popular:live" names the projection's current copy.
         key = f"popular:{valkey.get('popular:live')}:document:article:{article_id}"
@@ -68,7 +68,9 @@ def corrupt_as_documented(board: EmbeddedBoard, article_id: str) -> None:
     """Corrupt read-view's projection with the command that its README shows, on this board's port."""
     (line,) = CORRUPTING_COMMAND.findall(README.read_text())
     assert "port=8006" in line
-    subprocess.run([sys.executable, "-c", line.replace("8006", str(board.layout.valkey_port)), article_id], check=True)
+    subprocess.run(
+        [sys.executable, "-c", line.replace("8006", str(board.layout.port_numbers.valkey_port)), article_id], check=True
+    )
 
 
 def set_likes(valkey: Redis, key: str, count: int) -> None:

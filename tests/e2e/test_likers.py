@@ -20,7 +20,7 @@ def likes(board: EmbeddedBoard, post_id: str, person: int) -> bool | None:
 
 
 def stored_likers(board: EmbeddedBoard) -> set[str]:
-    with Redis(port=board.layout.valkey_port, decode_responses=True) as valkey:
+    with Redis(port=board.layout.port_numbers.valkey_port, decode_responses=True) as valkey:
         return {name for key in valkey.scan_iter("read_view:*:entries:*") for name in valkey.hkeys(key)} - {"state"}
 
 

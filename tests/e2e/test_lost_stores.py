@@ -182,7 +182,7 @@ def test_truncated_log_and_outdated_database_are_repaired_on_apache_kafka(apache
     repair(board, {"article", "web"}, "the beginning of the log was deleted", before)
     assert shown(board) == before
     # Restore an older copy of the comment database while the board runs.
-    path = board.layout.database_file(SERVICES["comment"])
+    path = board.layout.paths.database_file(SERVICES["comment"])
     with closing(sqlite3.connect(path, timeout=30)) as database, closing(sqlite3.connect(":memory:")) as copy:
         database.backup(copy)
         write(board)

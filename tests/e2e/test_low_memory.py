@@ -39,7 +39,7 @@ def test_status_and_metrics_show_every_part_of_a_service(board):
     assert "low-memory mode" in status
     for name in ("popular", "popular worker", "popular jobs"):
         assert re.search(rf"^{name} +{board.pid('popular')} +\d+ +ready +0 +ok", status, re.MULTILINE), status
-    for name, port in board.layout.service_metrics_ports().items():
+    for name, port in board.layout.port_numbers.service_metrics_ports().items():
         service, _, part = name.partition(" ")
         metrics = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=30).text
         assert f'board_source_up{{process="{part or "server"}",service="{service}"' in metrics
@@ -48,7 +48,7 @@ def test_status_and_metrics_show_every_part_of_a_service(board):
 
 @pytest.mark.skipif(not MACHINES_VALKEY.is_file(), reason="valkey-server: BOARD_TEST_VALKEY_SERVER names none")
 def test_the_machines_valkey_runs_and_status_names_it(board):
-    with Redis("127.0.0.1", board.layout.valkey_port) as client:
+    with Redis("127.0.0.1", board.layout.port_numbers.valkey_port) as client:
         server = client.info("server")
     assert server["executable"] == str(MACHINES_VALKEY)
     assert f"Valkey {server['valkey_version']} from PATH ({MACHINES_VALKEY})" in board.must("status")
@@ -56,12 +56,12 @@ def test_the_machines_valkey_runs_and_status_names_it(board):
 
 def test_full_logs_are_rotated_and_their_processes_keep_writing(board):
     log_guard.expect("valkey", "after the rotation")
-    logs = [board.layout.log_file(name) for name in ("supervisor", "valkey", "broker-1", "web")]
+    logs = [board.layout.paths.log_file(name) for name in ("supervisor", "valkey", "broker-1", "web")]
     for log in logs:
         with log.open("a") as file:
             file.write("x" * LOG_BYTES_MAX + "\n")
     wait_until(lambda: all(log.stat().st_size < LOG_BYTES_MAX for log in logs), "the rotations")
-    with Redis("127.0.0.1", board.layout.valkey_port) as client:
+    with Redis("127.0.0.1", board.layout.port_numbers.valkey_port) as client:
         client.eval("redis.log(redis.LOG_WARNING, 'after the rotation')", 0)
     output = board.must("logs", "valkey")
     assert output.index("Ready to accept connections") < output.index("after the rotation")

@@ -70,7 +70,7 @@ def outgrow_the_disk_and_recover(board: EmbeddedBoard, disk: Path) -> None:
 
     pass_a_night(board)
     assert sorted(directory.iterdir()) == old
-    assert "its last 64 MiB must stay free" in (board.layout.log_directory / "backup.log").read_text(), board.logs()
+    assert "its last 64 MiB must stay free" in (board.layout.paths.log_directory / "backup.log").read_text(), board.logs()
     assert "Its disk is too full" in system_page()
     status = board.run("status")
     assert status.returncode == 1 and "its disk is too full" in status.stdout, status.stdout

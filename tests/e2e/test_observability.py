@@ -95,7 +95,9 @@ def observed(tmp_path_factory: pytest.TempPathFactory, collector: Collector) -> 
 
 
 def scrape(board: EmbeddedBoard, process: str) -> str:
-    return requests.get(f"http://127.0.0.1:{board.layout.service_metrics_ports()[process]}/metrics", timeout=TIMEOUT_SECONDS).text
+    return requests.get(
+        f"http://127.0.0.1:{board.layout.port_numbers.service_metrics_ports()[process]}/metrics", timeout=TIMEOUT_SECONDS
+    ).text
 
 
 def total(board: EmbeddedBoard, process: str, name: str, **labels: str) -> float | None:

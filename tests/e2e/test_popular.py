@@ -45,7 +45,7 @@ def ranking(board: EmbeddedBoard, period: str | None) -> list[tuple]:
 def view(board: EmbeddedBoard, article_id: str, reader: int | None, times: int = 1) -> None:
     """Open a post. Before each time, web forgets its recent readers, as if ten minutes had passed."""
     headers = {} if reader is GUEST else {"Authorization": f"Bearer {board.person(reader)[1]}"}
-    with Redis(port=board.layout.valkey_port) as valkey:
+    with Redis(port=board.layout.port_numbers.valkey_port) as valkey:
         for _ in range(times):
             for key in valkey.keys("board_web:seen:*"):
                 valkey.delete(key)

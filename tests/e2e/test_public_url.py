@@ -59,7 +59,7 @@ def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
         overview = browser.post(f"{web}/setup", fields, timeout=TIMEOUT_SECONDS)
         assert (overview.status_code, overview.url) == (200, f"{web}/mod/overview")
         assert "has staff already" in board.run("setup-link").stderr
-        assert not any(key in log.read_text() for log in board.layout.log_directory.glob("*.log"))
+        assert not any(key in log.read_text() for log in board.layout.paths.log_directory.glob("*.log"))
 
         board.must("backup", str(tmp_path / "board.zip"))
         assert "The last backup was made at" in browser.get(f"{web}/mod/system", timeout=TIMEOUT_SECONDS).text

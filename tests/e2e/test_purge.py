@@ -101,7 +101,7 @@ def settle(board: EmbeddedBoard) -> None:
 def write_and_delete(board: EmbeddedBoard) -> str:
     """Write and delete each of SECRETS and NAME in a different way. Returns the id of the post that stays."""
     log_guard.expect("*-worker", "dead letter from article-topic-.*specversion: a text is needed")
-    with Redis(port=board.layout.valkey_port) as valkey:
+    with Redis(port=board.layout.port_numbers.valkey_port) as valkey:
         valkey.config_set("rdbcompression", "no")  # or the search would miss what a rewrite keeps
     staying, leaving = Member(board, "staying-member"), Member(board, NAME)
     deleted = staying.send("/b/free/new", board="free", title=DELETED, content=DELETED)
@@ -257,7 +257,7 @@ def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path)
         assert "a comment that stays" in board.page(post)
         staff.send(f"{post.replace('/a/', '/mod/article/')}/dismiss", form_at="/mod")
         assert board.must("purge", "--job").startswith("nothing was deleted") and REPORTED in staff.read("/mod/closed")
-        with closing(sqlite3.connect(board.layout.database_file(SERVICES["web"]), timeout=30)) as database, database:
+        with closing(sqlite3.connect(board.layout.paths.database_file(SERVICES["web"]), timeout=30)) as database, database:
             database.execute("UPDATE report SET closed_at = datetime(closed_at, '-30 days')")
         assert board.must("purge", "--job").startswith("purged in ")
         assert not directories_with(REPORTED, board.layout.data)
@@ -362,7 +362,7 @@ def test_purge_works_after_added_partitions_a_failover_and_eviction_from_a_priva
         board.kill(board.layout.broker_name(history.partitions[0].leader))
         newer = [board.post()["id"] for _ in range(100)]
         settle(board)
-        with Redis(port=board.layout.valkey_port) as valkey:
+        with Redis(port=board.layout.port_numbers.valkey_port) as valkey:
             valkey.config_set("maxmemory", 1)  # Makes the projection evict old posts.
             wait_until(lambda: not valkey.keys(f"read_view:*:{evicted}"), "the eviction")
             valkey.config_set("maxmemory", 0)

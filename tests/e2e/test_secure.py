@@ -57,7 +57,7 @@ def refusal(board: EmbeddedBoard, user: str, topic: str) -> int | None:
 
 def denials(board: EmbeddedBoard) -> list[str]:
     """Return the lines in which the brokers logged a denied request."""
-    logs = board.layout.log_directory.glob("broker*.log")
+    logs = board.layout.paths.log_directory.glob("broker*.log")
     return [line for log in logs for line in log.read_text().splitlines() if "denied" in line]
 
 
@@ -71,7 +71,7 @@ def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_p
         assert denials(board) == []
         assert refusal(board, "popular", "article-topic") == KafkaError.TOPIC_AUTHORIZATION_FAILED
         assert refusal(board, "popular", "article-topic.popular.dlt") is None  # Its own dead letter topic.
-        with Redis(port=board.layout.valkey_port) as valkey, pytest.raises(AuthenticationError):
+        with Redis(port=board.layout.port_numbers.valkey_port) as valkey, pytest.raises(AuthenticationError):
             valkey.ping()
         secret = (board.layout.secrets.of("web") / "valkey-password").read_text().strip()
         commands = subprocess.run(["ps", "-eww", "-o", "args"], capture_output=True, text=True, check=True).stdout

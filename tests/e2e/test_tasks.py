@@ -46,7 +46,7 @@ class Member:
 def request_mail_during_outage(board: EmbeddedBoard) -> Member:
     """Request a password reset mail while the mail server is down."""
     expect_mail_outage()
-    member, log = Member(board), board.layout.log_directory / "web-worker.log"
+    member, log = Member(board), board.layout.paths.log_directory / "web-worker.log"
     member.send("/signup", name=NAME, password=PASSWORD, email=ADDRESS)
     member.send("/forgot", name_or_email=ADDRESS)
     wait_until(lambda: "Retry in" in log.read_text(), "an attempt that fails")

@@ -33,7 +33,7 @@ def board(verified_board: EmbeddedBoard) -> EmbeddedBoard:
 
 @pytest.fixture
 def valkey(board: EmbeddedBoard) -> Iterator["Redis"]:
-    with Redis(host="127.0.0.1", port=board.layout.valkey_port, decode_responses=True) as client:
+    with Redis(host="127.0.0.1", port=board.layout.port_numbers.valkey_port, decode_responses=True) as client:
         yield client
 
 
@@ -93,7 +93,7 @@ def without_most_popular(valkey: "Redis") -> Iterator[None]:
 @contextmanager
 def promised_like(board: EmbeddedBoard, article_id: str, user_id: str) -> Iterator[None]:
     """During the block, the ledger claims that this like was acknowledged."""
-    ledger = Ledger(board.layout.ledger_directory / "99999999-planted.jsonl")
+    ledger = Ledger(board.layout.paths.ledger_directory / "99999999-planted.jsonl")
     ledger.add(Entry("create", article_id, version=1))
     ledger.add(Entry("like", article_id, user_id=user_id))
     ledger.close()
@@ -164,7 +164,7 @@ def test_a_lost_like_a_lost_article_and_a_change_without_its_event_are_found(boa
 def test_corrupted_search_index_is_reported_and_repaired_by_a_rebuild(board: EmbeddedBoard) -> None:
     edited, missing, unfindable = (wait_until_projected(board, board.post()["id"]) for _ in range(3))
     service = SERVICES["search"]
-    with closing(sqlite3.connect(board.layout.database_file(service), timeout=30)) as database, database:
+    with closing(sqlite3.connect(board.layout.paths.database_file(service), timeout=30)) as database, database:
         database.execute("UPDATE live_entry SET content = 'older' WHERE article_id = ?", [edited])
         database.execute("UPDATE live_entry SET article_id = 77 WHERE article_id = ?", [missing])
         database.execute("INSERT INTO live_terms (live_terms) VALUES ('delete-all')")  # Empties the full-text index.
@@ -180,7 +180,7 @@ def test_database_restored_from_an_older_copy_is_reported_and_repaired(board: Em
     """The database is restored while the board runs, as PostgreSQL would allow. `./board republish` then corrects the log."""
     expect_lost_data()
     edited = wait_until_projected(board, board.post("before")["id"])
-    path = board.layout.database_file(SERVICES["article"])
+    path = board.layout.paths.database_file(SERVICES["article"])
     with closing(sqlite3.connect(path, timeout=30)) as database, closing(sqlite3.connect(":memory:")) as copy:
         database.backup(copy)
         board.made("article", "PATCH", f"articles/{edited}", {"title": "lost"})
@@ -202,7 +202,7 @@ def test_events_that_were_marked_as_sent_but_lost_are_reported_and_repaired(boar
     """This is what the upgrade notes advise. A trigger marks each new event as sent, so that it never reaches Kafka."""
     expect_repairs()
     edited, deleted = (wait_until_projected(board, board.post("before")["id"]) for _ in range(2))
-    with closing(sqlite3.connect(board.layout.database_file(SERVICES["article"]), timeout=30)) as database:
+    with closing(sqlite3.connect(board.layout.paths.database_file(SERVICES["article"]), timeout=30)) as database:
         mark_as_sent = "UPDATE outbox_event SET sent_at = created_at WHERE id = NEW.id"
         database.execute(f"CREATE TRIGGER lose AFTER INSERT ON outbox_event BEGIN {mark_as_sent}; END")
         try:
@@ -236,7 +236,9 @@ def test_delayed_notifications_are_named_and_then_waited_for(board: EmbeddedBoar
 
 def test_misdirected_notification_is_reported_and_repaired_by_a_rebuild(board: EmbeddedBoard) -> None:
     service = SERVICES["notification"]
-    with closing(sqlite3.connect(board.layout.database_file(service), timeout=TIMEOUT_SECONDS, isolation_level=None)) as database:
+    with closing(
+        sqlite3.connect(board.layout.paths.database_file(service), timeout=TIMEOUT_SECONDS, isolation_level=None)
+    ) as database:
         # Seeded notifications are old, so they are marked as seen.
         oldest = "SELECT id, recipient_id, actor_id FROM notification WHERE kind = 'comment' AND is_seen ORDER BY at"
         row_id, recipient_id, actor_id = database.execute(oldest).fetchone()

@@ -18,7 +18,9 @@ POLLED_ROUTES = ("reading", "decisions")
 def served(board) -> Counter:
     counts = Counter()
     for name in SERVICES:
-        text = requests.get(f"http://127.0.0.1:{board.layout.service_metrics_ports()[name]}/metrics", timeout=30).text
+        text = requests.get(
+            f"http://127.0.0.1:{board.layout.port_numbers.service_metrics_ports()[name]}/metrics", timeout=30
+        ).text
         for route, count in SAMPLE.findall(text):
             if route not in POLLED_ROUTES:
                 counts[name] += int(float(count))

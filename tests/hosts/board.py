@@ -10,7 +10,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
-from board_cli.deployment.layout import HOST, Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import HOST
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.processes.child import Child
 from board_cli.services import SERVICES, Service
 from board_cli.startup import prepare, stores
@@ -101,7 +103,7 @@ class BoardOnHosts(RunningBoard):
     def _start(self, specs: list[ProcessSpec]) -> None:
         for spec in specs:
             host = _host_of(self.network, spec.name)
-            child = self._children[spec.name] = Child(spec, self.layout.log_directory / f"{host.name}.log")
+            child = self._children[spec.name] = Child(spec, self.layout.paths.log_directory / f"{host.name}.log")
             with host.entered():
                 child.start()
         self.wait_until_ready()

@@ -13,7 +13,7 @@ from itertools import cycle
 from pathlib import Path
 
 import pytest
-from board_cli.deployment.layout import KAFKA_CONFIG
+from board_cli.deployment.board_config import KAFKA_CONFIG
 from board_cli.services import GROUPS, SERVICES, TOPICS
 from hosts.board import BoardOnHosts
 from hosts.ledger import PROMISED_SECONDS

@@ -128,7 +128,7 @@ class Visitors:
     def _are_outboxes_empty(self) -> bool:
         for service in SERVICES.values():
             if service.topics:
-                with closing(sqlite3.connect(self._board.layout.database_file(service))) as database:
+                with closing(sqlite3.connect(self._board.layout.paths.database_file(service))) as database:
                     if database.execute("SELECT 1 FROM outbox_event WHERE sent_at IS NULL").fetchone():
                         return False
         return True

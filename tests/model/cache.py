@@ -262,7 +262,7 @@ class CacheChecks:
 
     def _feed_may_be_late(self) -> bool:
         """Return whether a service may show a change that the feed does not have yet."""
-        logs = self._board.layout.log_directory.glob("*.log")
+        logs = self._board.layout.paths.log_directory.glob("*.log")
         known_losses, self._lost_notes = self._lost_notes, sum(log.read_text(errors="replace").count(LOST_NOTE) for log in logs)
         if self._lost_notes != known_losses:  # The writer's circuit breaker then drops the next notes too.
             self._notes_resume_at = time.monotonic() + QUIET_SECONDS

@@ -28,7 +28,7 @@ class Progress:
         }
 
     def _rows(self, service: str, query: str) -> list[Any]:
-        path = self._board.layout.database_file(SERVICES[service])
+        path = self._board.layout.paths.database_file(SERVICES[service])
         with closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True, timeout=REQUEST_SECONDS * 6)) as database:
             return database.execute(query).fetchall()
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from board_cli.deployment.layout import HOST, PORT_BASE
+from board_cli.deployment.ports import HOST, PORT_BASE
 from board_cli.services import ROOT
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until

@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from board_cli.deployment.layout import HOST
+from board_cli.deployment.ports import HOST
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 

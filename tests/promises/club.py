@@ -35,14 +35,14 @@ Notification.objects.update(at=F("at") + timedelta(days=36500))
 AGE_THE_MAIL = """
 from datetime import timedelta
 from django.db.models import F
-from board_web.personal.models import ResetMail
+from board_web.mail.models import ResetMail
 assert ResetMail.objects.update(created_at=F("created_at") - timedelta(hours=1)) == 1
 """
 # The request is neither given up nor overdue, so only the task that the release stored can send the mail.
 KEEP_MAIL_WAITING = """
 from datetime import timedelta
 from django.utils import timezone
-from board_web.personal.models import ResetMail
+from board_web.mail.models import ResetMail
 later = timezone.now() + timedelta(days=36500)
 assert ResetMail.objects.update(created_at=later, due_at=later) == 1
 """
@@ -143,7 +143,7 @@ def leave_a_delayed_task(board: EmbeddedBoard, services: Services) -> None:
     """The mail server is down, so the task waits for its retry in the topic of delayed tasks, which has no retention."""
     ask_for_a_mail(board)
     services.manage("web", "shell", "--no-imports", "--command", AGE_THE_MAIL)
-    log = board.layout.log_directory / "web-worker.log"
+    log = board.layout.paths.log_directory / "web-worker.log"
     wait_until(lambda: "Retry in 600" in log.read_text(), "a retry in ten minutes")
 
 

@@ -107,7 +107,7 @@ def test_a_backup_of_format_1_is_restored_also_after_a_killed_attempt(tmp_path: 
     layout, story = Layout(tmp_path / "새 게시판"), story_of("format-2", "board")
     account = story["account"]
     with subprocess.Popen([*BOARD, "restore", FIXTURE, "--data", layout.data]) as killed:
-        wait_until(layout.database_file(SERVICES["web"]).exists, "the first database")
+        wait_until(layout.paths.database_file(SERVICES["web"]).exists, "the first database")
         killed.kill()
     assert b"has not finished" in board("up", "--data", layout.data).stderr
 
@@ -116,9 +116,9 @@ def test_a_backup_of_format_1_is_restored_also_after_a_killed_attempt(tmp_path: 
     unpack("format-2", tmp_path / "original")
     assert tables(layout.data) == tables(tmp_path / "original")
     assert (layout.data / "uploads/사진/첫 그림.png").read_bytes() == bytes(range(256))
-    assert layout.republish_marker.exists() and first_location.copied_from(layout.data, layout.port_base)
+    assert layout.paths.republish_marker.exists() and first_location.copied_from(layout.data, layout.port_base)
     with embedded_board(layout.data, brokers=1) as restored:
-        assert not layout.republish_marker.exists()
+        assert not layout.paths.republish_marker.exists()
         assert "no difference" in restored.must("verify")
         # Those of read-view name offsets of the old log.
         check_answers(restored, {"answers": {name: one for name, one in story["answers"].items() if name in OWNERS}})
@@ -272,7 +272,7 @@ def test_postgresql_takes_a_backup_of_sqlite_and_gives_one_of_one_moment(
         assert "the database of comment: the database is not empty" in capsys.readouterr().err and not data.exists()
         # As after an interrupted restore.
         data.mkdir()
-        Layout(data).restore_marker.touch()
+        Layout(data).paths.restore_marker.touch()
         assert main(["restore", str(FIXTURE), "--data", str(data)]) == 0
         (highest,) = databases["article"].execute("SELECT max(id) FROM article_like").fetchone()
         assert databases["article"].execute("SELECT nextval('article_like_id_seq')").fetchone() == (highest + 1,)

@@ -72,7 +72,7 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
         with stored.consumer_of_group(board.bootstrap_servers) as consumer:
             assert stored.committed(consumer) == story["committed"]
             assert stored.records(consumer).items() >= story["records"].items()
-        with Redis("127.0.0.1", board.layout.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
+        with Redis("127.0.0.1", board.layout.port_numbers.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
             assert valkey.get(stored.VALKEY_KEY) == story["post"].encode()
         levels = subprocess.check_output(
             [tinykraft(), "features", "--bootstrap-server", board.bootstrap_servers, "describe"], text=True

@@ -205,7 +205,7 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
             club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
         run("verify")
-        with Redis("127.0.0.1", board.layout.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
+        with Redis("127.0.0.1", board.layout.port_numbers.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
             valkey.set(stored.VALKEY_KEY, story["post"])
         with stored.consumer_of_group(board.bootstrap_servers) as consumer:
             middles = [consumer.get_watermark_offsets(TopicPartition(*one), TIMEOUT_SECONDS)[1] // 2 for one in stored.PARTITIONS]

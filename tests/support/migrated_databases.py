@@ -32,7 +32,7 @@ def copy_into(layout: Layout, environment: Mapping[str, str]) -> None:
         return
     template = _template_in(Path(environment[VARIABLE]))
     for service in OWNERS:
-        shutil.copytree(template.database_file(service).parent, layout.database_file(service).parent)
+        shutil.copytree(template.database_file(service).parent, layout.paths.database_file(service).parent)
     _set_beginning(layout)
 
 
@@ -59,5 +59,5 @@ def _migrate(template: Layout) -> None:
 def _set_beginning(layout: Layout) -> None:
     """Store the current time as that of the first migration, because notifications of earlier events count as read."""
     now = datetime.now(UTC).replace(tzinfo=None)
-    with closing(sqlite3.connect(layout.database_file(SERVICES["notification"]))) as database, database:
+    with closing(sqlite3.connect(layout.paths.database_file(SERVICES["notification"]))) as database, database:
         database.execute("UPDATE beginning SET at = ?", [str(now)])

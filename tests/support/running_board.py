@@ -23,7 +23,8 @@ from typing import Any
 import log_guard
 import migrated_databases
 import requests
-from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKERS
 from board_cli.processes.log_files import LogReader
 from board_cli.services import ROOT, SERVICES
 from expected_outages import START_AND_STOP, expect_change_of_brokers, expect_drill, expect_lost_data, expect_outage
@@ -179,8 +180,8 @@ class EmbeddedBoard(RunningBoard):
         if external_broker:
             self.environment["BOARD_BOOTSTRAP_SERVERS"] = external_broker
         self._staff_token, self._reuse_token_until = "", 0.0
-        self.log_files = LogFiles(self.layout.log_directory)
-        log_guard.watch(self, self.log_files.new_lines, self.layout.log_directory)
+        self.log_files = LogFiles(self.layout.paths.log_directory)
+        log_guard.watch(self, self.log_files.new_lines, self.layout.paths.log_directory)
 
     def run(self, command: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
         """Run `./board COMMAND --data … ARGUMENTS` and return the finished process, whatever its exit status."""
@@ -195,7 +196,7 @@ class EmbeddedBoard(RunningBoard):
         elif command in ("stop", "restart"):
             for name in arguments:
                 expect_outage(name)
-        log_guard.read_directory(self.layout.log_directory)  # `up`, `purge` and `reset` empty logs.
+        log_guard.read_directory(self.layout.paths.log_directory)  # `up`, `purge` and `reset` empty logs.
         done = subprocess.run(
             self.command(command, *arguments),
             env=self.environment,
@@ -206,7 +207,7 @@ class EmbeddedBoard(RunningBoard):
             check=False,
         )
         if command in ("up", "down"):
-            log_guard.read_directory(self.layout.log_directory, *START_AND_STOP)
+            log_guard.read_directory(self.layout.paths.log_directory, *START_AND_STOP)
         return done
 
     def command(self, command: str, *arguments: str) -> list[str]:
@@ -232,11 +233,11 @@ class EmbeddedBoard(RunningBoard):
         return self._staff_token
 
     def supervisor_pid(self) -> int:
-        return int(json.loads(self.layout.state_file.read_text())["pid"])
+        return int(json.loads(self.layout.paths.state_file.read_text())["pid"])
 
     def processes(self) -> dict[str, dict[str, Any]]:
         """Name -> what the supervisor says of it: status, pid, restarts."""
-        state = json.loads(self.layout.state_file.read_text())
+        state = json.loads(self.layout.paths.state_file.read_text())
         return {process["name"]: process for process in state["processes"]}
 
     def pid(self, name: str) -> int:
@@ -276,7 +277,7 @@ class EmbeddedBoard(RunningBoard):
     def logs(self, lines: int = 15) -> str:
         """The ends of all logs, for a test that failed."""
         ends = []
-        for path in sorted(self.layout.log_directory.glob("*.log")):
+        for path in sorted(self.layout.paths.log_directory.glob("*.log")):
             text = "\n".join(path.read_text(errors="replace").splitlines()[-lines:])
             ends.append(f"\n== {path.name}\n{text}")
         return "".join(ends)
@@ -308,5 +309,5 @@ def _free_layout(data: Path, external_broker: str, brokers: int) -> tuple[Layout
     for port_base in random.SystemRandom().sample(PORT_BASES, len(PORT_BASES)):
         layout = Layout(data, port_base, external_broker, brokers)
         with suppress(OSError):
-            return layout, claim_all([*layout.ports(), *layout.service_metrics_ports().values()])
+            return layout, claim_all([*layout.ports(), *layout.port_numbers.service_metrics_ports().values()])
     raise AssertionError("no free ports for a board")

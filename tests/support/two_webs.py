@@ -66,7 +66,7 @@ def board_on_postgresql(directory: Path) -> Iterator[EmbeddedBoard]:
         wait_until(lambda: "\nready\n" in log.read_text() or supervisor.poll() is not None, "the board", START_SECONDS)
         assert supervisor.poll() is None, log.read_text()
         yield board
-        on_sqlite = [service.name for service in SERVICES.values() if board.layout.database_file(service).exists()]
+        on_sqlite = [service.name for service in SERVICES.values() if board.layout.paths.database_file(service).exists()]
         assert not on_sqlite, f"a process of {on_sqlite} has used SQLite"
 
 

@@ -106,7 +106,7 @@ def test_users_service_keeps_a_port_that_a_newer_built_in_service_also_wants(
     manifest = copy / "services" / "trending" / "pyproject.toml"
     manifest.write_text(manifest.read_text("utf-8").replace("port = 9", f"port = {port}"), "utf-8")
     services, layout = load(copy / "services"), Layout(Path("/data"))
-    assert [layout.web_port(services[name]) for name in ("trending", "search", "notification")] == [
+    assert [layout.port_numbers.web_port(services[name]) for name in ("trending", "search", "notification")] == [
         8000 + port,
         search,
         notification,
@@ -118,8 +118,12 @@ def test_users_service_keeps_a_port_that_a_newer_built_in_service_also_wants(
 def test_no_two_processes_can_get_one_port_and_the_board_leaves_the_users_ports_alone() -> None:
     layout = Layout(Path("/data"))
     services = [replace(SERVICES["popular"], port=port) for port in PORTS]
-    ports = [port(service) for service in services for port in (layout.web_port, layout.health_port, layout.jobs_port)]
-    assert len({*ports, layout.valkey_port, layout.control_port}) == len(ports) + 2
+    ports = [
+        port(service)
+        for service in services
+        for port in (layout.port_numbers.web_port, layout.port_numbers.health_port, layout.port_numbers.jobs_port)
+    ]
+    assert len({*ports, layout.port_numbers.valkey_port, layout.port_numbers.control_port}) == len(ports) + 2
     own = [SERVICES[name] for name in ("web", "article", "comment", "popular", "read-view", "search", "notification")]
     assert not {port for service in own for port in (service.port, service.fallback_port)} & set(USER_PORTS)
 

@@ -21,7 +21,7 @@ Sample = dict[str, float]
 
 def database(board: EmbeddedBoard, service: str) -> closing[sqlite3.Connection]:
     """Open a service's database for reading."""
-    path = board.layout.database_file(SERVICES[service])
+    path = board.layout.paths.database_file(SERVICES[service])
     return closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True, timeout=ANSWER_TIMEOUT_SECONDS))
 
 

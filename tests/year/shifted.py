@@ -253,7 +253,7 @@ class Year:
             draft = {"board_id": "1", "title": "Too early", "content": "The id would be out of order."}
             refusal = self._board.ask("article", "POST", "articles", draft, headers=post.author.token())
             assert refusal.status_code == 503, refusal.text
-            log = self._board.layout.log_directory / "article.log"
+            log = self._board.layout.paths.log_directory / "article.log"
             wait_until(lambda: "the clock went back" in log.read_text(), "the cause in the log")
         # Longer than a consumer's session, which ends if its client sleeps until a time of the wall clock.
         time.sleep(3 * TURN_SECONDS)

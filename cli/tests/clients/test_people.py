@@ -28,7 +28,7 @@ def test_registered_account_becomes_staff_only_on_explicit_request(tmp_path: Pat
     layout = Layout(tmp_path)
     migrated_databases.copy_into(layout, os.environ)
     make_keys(layout, lambda: None)
-    if not layout.database_file(WEB).exists():  # Only a run of `./board test` has migrated databases to copy.
+    if not layout.paths.database_file(WEB).exists():  # Only a run of `./board test` has migrated databases to copy.
         migrate(layout, WEB, lambda: None)
     command = layout.manage("shell", "--command", SIGN_UP)
     subprocess.run(command, cwd=layout.service_directory(WEB), env=layout.service_env(WEB), check=True, capture_output=True)

@@ -34,7 +34,7 @@ while True:
 
 def holder_of(layout: Layout, *more: str) -> "subprocess.Popen[str]":
     """Start HOLDER, and return once it has the lock."""
-    command = [sys.executable, "-c", HOLDER, str(layout.lock_file), *more]
+    command = [sys.executable, "-c", HOLDER, str(layout.paths.lock_file), *more]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
     assert process.stdout is not None
     assert process.stdout.readline() == "held\n"
@@ -56,13 +56,13 @@ def test_down_stops_a_supervisor_that_is_still_starting(tmp_path: Path, capsys: 
 
 def test_down_removes_a_killed_supervisors_files_and_sends_no_signal(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     layout = Layout(tmp_path)
-    layout.lock_file.parent.mkdir()
+    layout.paths.lock_file.parent.mkdir()
     # Its process id belongs to somebody else by now: to this test, which SIGTERM would end.
-    layout.lock_file.write_text(str(os.getpid()))
-    State(os.getpid(), 8000, phase="ready").save(layout.state_file)
+    layout.paths.lock_file.write_text(str(os.getpid()))
+    State(os.getpid(), 8000, phase="ready").save(layout.paths.state_file)
     assert run(tmp_path) == 0
     assert capsys.readouterr().out == f"no board is running on {tmp_path}\n"
-    assert list(layout.lock_file.parent.iterdir()) == []
+    assert list(layout.paths.lock_file.parent.iterdir()) == []
 
 
 def test_down_reports_a_supervisor_that_ignores_sigterm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -26,7 +26,7 @@ def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.delenv("BOARD_UPLOADS", raising=False)
     monkeypatch.setattr(uploads, "check", lambda *args, **options: None)
     (tmp_path / "data/keys").mkdir(parents=True)
-    Layout(tmp_path / "data").public_key_file.touch()
+    Layout(tmp_path / "data").paths.public_key_file.touch()
     return tmp_path / "data"
 
 

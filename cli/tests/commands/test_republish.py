@@ -20,7 +20,7 @@ def test_marker_remains_until_a_republish_completes(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(republish, "repair", interrupted)
     with pytest.raises(KeyboardInterrupt):
         republish.run(arguments)
-    assert layout.unfinished_republish_marker.exists()
+    assert layout.paths.unfinished_republish_marker.exists()
     monkeypatch.setattr(republish, "repair", lambda *arguments, **options: None)
     assert republish.run(arguments) == 0
-    assert not layout.unfinished_republish_marker.exists()
+    assert not layout.paths.unfinished_republish_marker.exists()

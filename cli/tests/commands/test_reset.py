@@ -91,7 +91,7 @@ def test_the_variables_of_the_last_start_count(data: Path, capsys: Capture, monk
 
 
 def test_a_running_board_is_refused(data: Path, capsys: Capture) -> None:
-    held = lock.take(Layout(data).lock_file)
+    held = lock.take(Layout(data).paths.lock_file)
     assert "end it with ./board down" in refusal(data, capsys)
     held.release()
 

@@ -98,7 +98,7 @@ def test_healthy_board_exits_with_zero(board: FakeBoard, capsys: pytest.CaptureF
 
 
 def test_interrupted_republish_is_reported(board: FakeBoard, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    Layout(tmp_path).unfinished_republish_marker.touch()
+    Layout(tmp_path).paths.unfinished_republish_marker.touch()
     assert board.run_status() == 1
     assert f"run {PROGRAM} republish again" in capsys.readouterr().out
 

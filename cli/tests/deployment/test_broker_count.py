@@ -90,7 +90,7 @@ def test_board_whose_first_broker_was_removed_keeps_its_ports(start, tmp_path: P
 )
 def test_restored_board_goes_by_the_mode_of_its_backup(start, tmp_path: Path, mode, variables, expected: int) -> None:
     """The mode None stands for a backup from before the table existed."""
-    path = Layout(tmp_path).database_file(SERVICES["web"])
+    path = Layout(tmp_path).paths.database_file(SERVICES["web"])
     path.parent.mkdir()
     with closing(sqlite3.connect(path)) as database:
         database.executescript("" if mode is None else f"CREATE TABLE site (mode); INSERT INTO site VALUES ('{mode}');")

@@ -9,7 +9,8 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import pytest
-from board_cli.deployment.layout import PORT_BASE, PORT_BASE_MAX, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import PORT_BASE, PORT_BASE_MAX
 from board_cli.services import SERVICES
 
 
@@ -131,7 +132,7 @@ def test_single_broker_uses_kafkas_standalone_defaults() -> None:
 
 def test_three_brokers_form_a_quorum_with_three_replicas_and_min_isr_two(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
-    layout.cluster_id_file.write_text("Ym9hcmQtZGVtby1jbHVzdA\n")
+    layout.paths.cluster_id_file.write_text("Ym9hcmQtZGVtby1jbHVzdA\n")
     brokers = [spec for spec in layout.processes() if spec.name.startswith("broker-")]
     assert [spec.name for spec in brokers] == ["broker-1", "broker-2", "broker-3"]
     for spec in brokers:
@@ -156,4 +157,4 @@ def test_only_the_service_with_the_keys_may_start_drills() -> None:
     layout = Layout(Path("/data"))
     given = {name for name, service in SERVICES.items() if "BOARD_CONTROL_URL" in layout.service_env(service)}
     assert given == {name for name, service in SERVICES.items() if service.keys}
-    assert layout.service_env(SERVICES["web"])["BOARD_CONTROL_URL"] == f"http://127.0.0.1:{layout.control_port}"
+    assert layout.service_env(SERVICES["web"])["BOARD_CONTROL_URL"] == f"http://127.0.0.1:{layout.port_numbers.control_port}"

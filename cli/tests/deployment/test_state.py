@@ -35,9 +35,9 @@ def test_missing_or_invalid_file_loads_as_none(tmp_path: Path, content: str | No
 def test_state_of_a_killed_supervisor_is_ignored(tmp_path: Path) -> None:
     """This holds even if its process id has been reused."""
     layout = Layout(tmp_path)
-    layout.lock_file.parent.mkdir()
-    layout.lock_file.write_text(str(os.getpid()))
-    State(os.getpid(), 8000, phase="ready").save(layout.state_file)
+    layout.paths.lock_file.parent.mkdir()
+    layout.paths.lock_file.write_text(str(os.getpid()))
+    State(os.getpid(), 8000, phase="ready").save(layout.paths.state_file)
     assert running_state(layout) is None
     with pytest.raises(CliError, match="no board is running"):
         require_running(tmp_path)
@@ -45,14 +45,14 @@ def test_state_of_a_killed_supervisor_is_ignored(tmp_path: Path) -> None:
 
 def test_new_supervisor_counts_as_starting_until_it_writes_its_state(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
-    layout.lock_file.parent.mkdir()
-    State(1, 9000, phase="ready").save(layout.state_file)  # left by a killed one
-    held = lock.take(layout.lock_file)
+    layout.paths.lock_file.parent.mkdir()
+    State(1, 9000, phase="ready").save(layout.paths.state_file)  # left by a killed one
+    held = lock.take(layout.paths.lock_file)
     try:
         state = running_state(layout)
         assert state is not None
         assert (state.pid, state.phase) == (os.getpid(), "starting")
-        State(os.getpid(), 18000, "other:9092", phase="ready").save(layout.state_file)
+        State(os.getpid(), 18000, "other:9092", phase="ready").save(layout.paths.state_file)
         found, state = require_running(tmp_path)
         assert (found, state.phase) == (Layout(tmp_path, 18000, "other:9092"), "ready")
     finally:

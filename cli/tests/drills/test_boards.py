@@ -59,7 +59,7 @@ def test_error_suggests_commands_for_a_second_board_without_conflicts(tmp_path: 
 def under_compose(data: Path, offered: list[str] | None) -> DrillLayout:
     layout = DrillLayout(data, external_broker="broker-1:19092")
     if offered is not None:
-        layout.drill_directory.mkdir()
+        layout.paths.drill_directory.mkdir()
         layout.offered_file.write_text(" ".join(offered))
     return layout
 

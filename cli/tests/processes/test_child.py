@@ -12,7 +12,7 @@ import threading
 from pathlib import Path
 
 import pytest
-from board_cli.deployment.layout import ProcessSpec
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.processes.child import LOG_TAIL_LINES, Child
 from process_states import is_alive
 from tinykraft.testing.ports import free_ports

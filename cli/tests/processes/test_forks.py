@@ -17,8 +17,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
 from board_cli.deployment.preloaded import BROKER_MODULES, MODULES
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.processes import forks as forks_module
 from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
@@ -49,7 +50,7 @@ class Family:
 
     def __init__(self, data: Path) -> None:
         self.layout = Layout(data)
-        self.layout.log_directory.mkdir()
+        self.layout.paths.log_directory.mkdir()
         self.output: list[str] = []
         self.forks = Forks(self.layout, lambda: None, self.output.append, (*PRELOADED, "random"))
         self.children: list[Child] = []
@@ -60,7 +61,7 @@ class Family:
         return ProcessSpec("web", command, self.layout.data, {"WORD": "hello", "PYTHONUTF8": "1"}, 0, 0, forked=True)
 
     def start(self, spec: ProcessSpec) -> Child:
-        self.children.append(child := Child(spec, self.layout.log_directory / f"{len(self.children)}.log", self.forks.fork))
+        self.children.append(child := Child(spec, self.layout.paths.log_directory / f"{len(self.children)}.log", self.forks.fork))
         child.start()
         return child
 
@@ -184,7 +185,8 @@ def test_server_and_forked_processes_die_with_the_supervisor(family: Family) -> 
 import sys, time
 from pathlib import Path
 from board_cli.processes.forks import Forks
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.process_spec import ProcessSpec
 forks = Forks(Layout(Path.cwd()), lambda: None, print, ())
 copy = forks.fork(ProcessSpec("web", (sys.executable, "script.py"), Path.cwd(), {}, 0, 0, forked=True), open("out", "wb"))
 print(forks.pid, copy.pid, flush=True)

@@ -47,7 +47,7 @@ def test_new_broker_gets_the_next_id_and_wraps_around(tmp_path: Path, ids: tuple
 
 
 def test_an_id_whose_port_or_directory_is_taken_is_skipped(tmp_path: Path, busy_ports: set[int]) -> None:
-    busy_ports.add(Layout(tmp_path).metrics_port(4))
+    busy_ports.add(Layout(tmp_path).port_numbers.metrics_port(4))
     (tmp_path / "broker-5").mkdir()
     assert brokers.free_id(Layout(tmp_path)) == 6
 

@@ -42,7 +42,7 @@ def test_directory_of_an_interrupted_first_start_is_accepted(tmp_path: Path) -> 
     layout = Layout(tmp_path)
     for name in ("log", "run", "valkey", "article", "comment", "broker-1", "broker-3", "ledger", "simulation", "lost+found"):
         (tmp_path / name).mkdir()
-    layout.cluster_id_file.touch()
+    layout.paths.cluster_id_file.touch()
     preconditions.check_data_directory(layout)
     (tmp_path / "cluster-id").touch()
     (tmp_path / "notes.txt").touch()  # Other files are tolerated once cluster-id marks it as a board's.
@@ -69,7 +69,7 @@ def free_layout() -> Layout:
 
 def test_busy_port_is_reported_with_the_process_that_needs_it() -> None:
     layout = free_layout()
-    port = layout.web_port(SERVICES["comment"])
+    port = layout.port_numbers.web_port(SERVICES["comment"])
     message = rf"comment needs port {port}, .*in use.*--port-base \d+"
     with socket.create_server(("127.0.0.1", port)), pytest.raises(CliError, match=message):
         preconditions.check_ports(layout)

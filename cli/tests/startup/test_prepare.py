@@ -171,7 +171,7 @@ def test_other_cluster_is_rejected_unless_a_republish_is_pending(tmp_path: Path)
         cluster_id = (tmp_path / prepare.CLUSTER_FILE).read_text().strip()
         with pytest.raises(CliError, match=f"belongs to the cluster {cluster_id}, the broker at {second.bootstrap_servers}"):
             prepare.check_cluster(replace(layout, external_broker=second.bootstrap_servers))
-        layout.republish_marker.touch()
+        layout.paths.republish_marker.touch()
         prepare.check_cluster(replace(layout, external_broker=second.bootstrap_servers))
         assert (tmp_path / prepare.CLUSTER_FILE).read_text().strip() != cluster_id
 
@@ -179,11 +179,11 @@ def test_other_cluster_is_rejected_unless_a_republish_is_pending(tmp_path: Path)
 def test_cluster_id_for_several_brokers_is_generated_once(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     stores.name_cluster(layout)
-    name = layout.cluster_id_file.read_text().strip()
+    name = layout.paths.cluster_id_file.read_text().strip()
     # As Kafka's random-uuid: 16 bytes, base64 without padding.
     assert len(base64.urlsafe_b64decode(name + "==")) == 16
     stores.name_cluster(layout)
-    assert layout.cluster_id_file.read_text().strip() == name
+    assert layout.paths.cluster_id_file.read_text().strip() == name
     brokers = [spec for spec in layout.processes() if spec.name.startswith("broker-")]
     assert [spec.env["CLUSTER_ID"] for spec in brokers] == [name] * 3
 
@@ -233,14 +233,16 @@ def test_a_migration_ends_when_the_board_is_asked_to_stop(tmp_path: Path) -> Non
 def test_keys_are_created_once_and_only_web_gets_the_private_ones(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     stores.make_keys(layout, go_on)
-    files = [layout.public_key_file, *layout.private_key_files.values()]
+    files = [layout.paths.public_key_file, *layout.paths.private_key_files.values()]
     before = [path.read_bytes() for path in files]
     assert all(before)
-    assert [path.stat().st_mode & 0o077 for path in layout.private_key_files.values()] == [0, 0]
+    assert [path.stat().st_mode & 0o077 for path in layout.paths.private_key_files.values()] == [0, 0]
     stores.make_keys(layout, go_on)
     assert [path.read_bytes() for path in files] == before
-    knowing = [name for name, service in SERVICES.items() if layout.private_key_files.keys() & layout.service_env(service).keys()]
+    knowing = [
+        name for name, service in SERVICES.items() if layout.paths.private_key_files.keys() & layout.service_env(service).keys()
+    ]
     assert knowing == ["web"]
     assert {layout.service_env(service)["TOKEN_PUBLIC_KEY_FILE"] for service in SERVICES.values()} == {
-        str(layout.public_key_file)
+        str(layout.paths.public_key_file)
     }

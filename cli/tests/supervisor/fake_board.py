@@ -10,7 +10,8 @@ import os
 import sys
 from pathlib import Path
 
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.errors import CliError
 from board_cli.processes import liveness
 from board_cli.startup import feature_levels, prepare, stores
@@ -56,7 +57,7 @@ class FakeLayout(Layout):
         return specs
 
     def ports(self) -> dict[int, str]:
-        return {self.control_port: "the control port"}
+        return {self.port_numbers.control_port: "the control port"}
 
     def drill(self, name: str, replicas: int, lock_descriptor: int) -> ProcessSpec:
         program = Path(__file__).with_name("fake_drill.py")

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from board_cli.deployment.layout import CONTROL_PORT_OFFSET, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import CONTROL_PORT_OFFSET
 from board_cli.deployment.state import State, running_state
 from process_states import is_alive
 from tinykraft.testing.ports import free_ports

@@ -10,7 +10,8 @@ from http.client import HTTPMessage
 from pathlib import Path
 
 import pytest
-from board_cli.deployment.layout import Layout, ProcessSpec
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.processes.child import Child
@@ -28,8 +29,8 @@ class Board:
 
     def __init__(self, data: Path) -> None:
         self.layout = Layout(data)
-        self.layout.actions_file.parent.mkdir()
-        self.layout.log_directory.mkdir()
+        self.layout.paths.actions_file.parent.mkdir()
+        self.layout.paths.log_directory.mkdir()
         self.program = "import os, time; print(os.getpid()); time.sleep(600)"
         self.worker = Child(self.spec(), data / "worker.log")
         self.actions = Actions(self.layout, lambda service: StoppedChild(self.worker))
@@ -44,14 +45,14 @@ class Board:
 
     def listed(self) -> dict[str, str]:
         self.actions.tick()
-        return {action.kind: action.state for action in read(self.layout.actions_file).actions}
+        return {action.kind: action.state for action in read(self.layout.paths.actions_file).actions}
 
     def start_both(self) -> int:
         """Stop the worker, start the traffic, and return its process id."""
         assert self.ask("start", "stop", "popular") == self.ask("start", "traffic") == (200, "")
         assert self.worker.stays_stopped
         assert self.listed() == {"stop": "running", "traffic": "running"}
-        log = self.layout.log_file("traffic")
+        log = self.layout.paths.log_file("traffic")
         wait_until(log.read_text, "the process id")
         return int(log.read_text())
 
@@ -77,7 +78,7 @@ def test_actions_end_with_the_board(board: Board) -> None:
     pid = board.start_both()
     board.actions.close()
     assert not is_alive(pid)
-    assert read(board.layout.actions_file) is None
+    assert read(board.layout.paths.actions_file) is None
 
 
 def test_a_restart_from_the_shell_ends_the_stop(board: Board) -> None:
@@ -90,7 +91,7 @@ def test_a_failure_is_listed_with_its_log(board: Board) -> None:
     board.program = "raise SystemExit('no board')"
     board.ask("start", "traffic")
     wait_until(lambda: board.listed() == {"traffic": "failed"}, "the failure")
-    assert Path(read(board.layout.actions_file).actions[0].log).read_text() == "no board\n"
+    assert Path(read(board.layout.paths.actions_file).actions[0].log).read_text() == "no board\n"
 
 
 def test_actions_and_drills_exclude_each_other(board: Board) -> None:
@@ -117,7 +118,7 @@ def test_a_club_has_no_actions(board: Board, monkeypatch: pytest.MonkeyPatch) ->
     with monkeypatch.context() as patch:
         patch.setenv("BOARD_MODE", "club")
         assert board.ask("start", "traffic") == (400, "actions are off, because this is a club's board (BOARD_MODE)")
-    path = board.layout.database_file(SERVICES["web"])
+    path = board.layout.paths.database_file(SERVICES["web"])
     path.parent.mkdir()
     with closing(sqlite3.connect(path)) as database:
         database.executescript("CREATE TABLE site AS SELECT 'club' AS mode")

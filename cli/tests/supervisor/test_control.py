@@ -52,9 +52,9 @@ def drill(board: Supervised) -> Iterator["subprocess.Popen[str]"]:
 
 def ask(board: Supervised, method: str, order: object = None, **headers: str) -> tuple[int, dict[str, Any]]:
     """Send a request to /run, by default with the right token, and return its status and body."""
-    token = board.layout.control_token_file.read_text()
+    token = board.layout.paths.control_token_file.read_text()
     with new_session() as session:
-        url = f"http://127.0.0.1:{board.layout.control_port}/run"
+        url = f"http://127.0.0.1:{board.layout.port_numbers.control_port}/run"
         answer = session.request(method, url, json=order, headers={"Authorization": f"Bearer {token}", **headers}, timeout=30)
     return answer.status_code, answer.json()
 
@@ -66,7 +66,7 @@ def check_restored(board: Supervised) -> None:
     wait_until(lambda: [process.status for process in board.state().processes] == ["ready", "ready"], "all processes ready")
     assert board.pids("store") == [store]
     assert len(board.pids("web")) == 2
-    assert not board.layout.drill_journal.exists()
+    assert not board.layout.paths.drill_journal.exists()
 
 
 @pytest.mark.ci
@@ -98,7 +98,7 @@ def test_new_supervisor_ends_a_drill_that_outlived_the_killed_one(board: Supervi
     board.until("ready")
     assert drill.wait(30) == -signal.SIGTERM
     assert [process.status for process in board.state().processes] == ["ready", "ready"]
-    assert not board.layout.drill_journal.exists()
+    assert not board.layout.paths.drill_journal.exists()
 
 
 @pytest.mark.ci
@@ -149,18 +149,18 @@ def test_drill_started_over_http_is_reported_until_it_finishes(board: Supervised
 def test_drill_started_over_http_dies_with_the_supervisor(board: Supervised) -> None:
     ask(board, "POST", DRILL_REQUEST)
     board.until("a drill keeps it stopped")
-    pid = int(board.layout.drill_lock_file.read_text())
+    pid = int(board.layout.paths.drill_lock_file.read_text())
     board.send(signal.SIGKILL)
     wait_until(lambda: not is_alive(pid), "its end")
 
 
 @pytest.mark.ci
 def test_control_port_requires_the_token_and_a_loopback_host(board: Supervised) -> None:
-    assert board.layout.control_token_file.stat().st_mode & 0o777 == 0o600
+    assert board.layout.paths.control_token_file.stat().st_mode & 0o777 == 0o600
     assert ask(board, "GET", Authorization="Bearer wrong")[0] == 401
-    assert ask(board, "GET", Authorization=board.layout.control_token_file.read_text())[0] == 401
+    assert ask(board, "GET", Authorization=board.layout.paths.control_token_file.read_text())[0] == 401
     assert ask(board, "GET", Host="example.org")[0] == 403
-    assert ask(board, "GET", Host=f"localhost:{board.layout.control_port}")[0] == 200
+    assert ask(board, "GET", Host=f"localhost:{board.layout.port_numbers.control_port}")[0] == 200
 
 
 @pytest.mark.ci
@@ -183,8 +183,8 @@ def test_invalid_request_gets_400_that_names_the_field(board: Supervised) -> Non
 @pytest.mark.ci
 def test_other_methods_get_405_and_other_paths_404(board: Supervised) -> None:
     assert ask(board, "DELETE")[0] == 405
-    token = board.layout.control_token_file.read_text()
-    url = f"http://127.0.0.1:{board.layout.control_port}/"
+    token = board.layout.paths.control_token_file.read_text()
+    url = f"http://127.0.0.1:{board.layout.port_numbers.control_port}/"
     assert requests.get(url, headers={"Authorization": f"Bearer {token}"}, timeout=30).status_code == 404
 
 
@@ -194,4 +194,4 @@ def test_busy_control_port_is_reported(board: Supervised) -> None:
     second.layout = type(second.layout)(second.layout.data, board.layout.port_base)
     second.start("store=good")
     assert second.end() == 1
-    assert f"the control port needs port {board.layout.control_port}, which is not available" in second.output[-1]
+    assert f"the control port needs port {board.layout.port_numbers.control_port}, which is not available" in second.output[-1]

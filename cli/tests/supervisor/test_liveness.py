@@ -10,7 +10,8 @@ import time
 from pathlib import Path
 
 import pytest
-from board_cli.deployment.layout import HOST, Layout
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.ports import HOST
 from board_cli.processes import liveness
 from waiting import wait_until
 
@@ -29,7 +30,7 @@ def supervised(tmp_path: Path):
 
 @pytest.mark.full
 def test_frozen_worker_is_restarted_and_its_stacks_are_logged(supervised):
-    log = supervised.layout.log_file("reader")
+    log = supervised.layout.paths.log_file("reader")
     (supervised.layout.data / "deadlock").touch()
     supervised.until(f"reader is frozen; killing it; the stacks of its threads are in {log}")
     supervised.until("reader is ready again")
@@ -43,7 +44,7 @@ def test_frozen_worker_is_restarted_and_its_stacks_are_logged(supervised):
 @pytest.mark.full
 def test_breakpoint_and_sleeping_machine_are_no_freezes(supervised):
     (supervised.layout.data / "breakpoint").touch()
-    wait_until(lambda: "(Pdb)" in supervised.layout.log_file("reader").read_text(), "the debugger's prompt")
+    wait_until(lambda: "(Pdb)" in supervised.layout.paths.log_file("reader").read_text(), "the debugger's prompt")
     time.sleep(LONGER_THAN_THE_PROBE_WAITS)
 
     (worker,) = supervised.pids("reader")

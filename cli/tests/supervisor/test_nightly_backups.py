@@ -76,7 +76,7 @@ def board(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Board]:
 
     with LocalHTTPServer(("127.0.0.1", 0), Handler) as web:
         board = Board(Layout(tmp_path, web.server_port), {"is_club": True, "time_zone": "Asia/Seoul"}, tmp_path / "script")
-        board.layout.log_directory.mkdir()
+        board.layout.paths.log_directory.mkdir()
         monkeypatch.setattr(nightly_backups, "START_SECONDS", 0)
         monkeypatch.setattr(preconditions, "FREE_BYTES_MIN", 0)
         monkeypatch.setattr(sys, "executable", str(board.script))
@@ -192,7 +192,7 @@ def test_a_backup_that_hangs_is_stopped_at_its_deadline(board: Board, monkeypatc
     monkeypatch.setattr(nightly_backups, "STOP_TIMEOUT_SECONDS", 0.1)
     assert board.night("trap '' INT; exec sleep 600") == "other"
     assert board.names() == old
-    assert "it was stopped after" in (board.layout.log_directory / "backup.log").read_text()
+    assert "it was stopped after" in (board.layout.paths.log_directory / "backup.log").read_text()
 
 
 def test_status_reports_a_failure_until_a_success_or_for_a_day(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

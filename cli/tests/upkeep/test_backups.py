@@ -68,8 +68,8 @@ def data(tmp_path: Path) -> Path:
     layout = Layout(tmp_path / "data")
     for service in SERVICES.values():
         if service.database:
-            layout.database_file(service).parent.mkdir(parents=True)
-            layout.database_file(service).touch()
+            layout.paths.database_file(service).parent.mkdir(parents=True)
+            layout.paths.database_file(service).touch()
     return layout.data
 
 
@@ -121,7 +121,7 @@ def test_a_member_that_was_replaced_is_found_by_its_checksum() -> None:
 def test_restore_rejects_a_directory_that_is_not_empty_or_in_use(data: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert f"{data} is not empty: it holds article" in refusal(capsys, "restore", "file", "--data", data)
     assert "is not a directory" in refusal(capsys, "restore", "file", "--data", data / "web/db.sqlite3")
-    held = lock.take(Layout(data).lock_file)
+    held = lock.take(Layout(data).paths.lock_file)
     assert f"a board runs on {data} (process {os.getpid()})" in refusal(capsys, "restore", "file", "--data", data)
     held.release()
 
@@ -151,7 +151,7 @@ def test_failed_restore_removes_its_files(tmp_path: Path) -> None:
 
 
 def test_unfinished_restore_is_not_replaced_if_other_files_were_added(data: Path) -> None:
-    Layout(data).restore_marker.touch()
+    Layout(data).paths.restore_marker.touch()
     destination.check(Layout(data))
     (data / "notes.txt").touch()
     with pytest.raises(CliError, match=r"it holds notes\.txt"):
@@ -168,7 +168,7 @@ def test_backup_rejects_an_incomplete_board_and_an_unusable_file_name(
     assert "there is no board in" in refusal(capsys, "backup", tmp_path / "file", "--data", tmp_path / "no")
     (data / "comment/db.sqlite3").unlink()
     assert "comment/db.sqlite3 is missing" in refusal(capsys, "backup", tmp_path / "file", "--data", data)
-    Layout(data).restore_marker.touch()
+    Layout(data).paths.restore_marker.touch()
     assert "has not finished" in refusal(capsys, "backup", tmp_path / "file", "--data", data)
     assert sorted(os.listdir(tmp_path)) == ["data", "old"] and (tmp_path / "old").read_text() == "precious"
 
