@@ -2,7 +2,9 @@
 
 import shutil
 from collections.abc import Iterator
+from queue import Queue
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_services import BoardServices
@@ -46,6 +48,18 @@ def _forget_counts_of_new_comments() -> None:
     from board_web.pages import new_comments
 
     new_comments._counts.clear()
+
+
+@pytest.fixture(autouse=True)
+def _send_no_views(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The process's thread for views would outlive the test, and log in later tests that it cannot reach Valkey.
+
+    A test of counting creates its own `Readers`.
+    """
+    from board_web.counting.reading import QUEUE_MAX, readers
+
+    monkeypatch.setattr(readers, "_thread", Mock())
+    monkeypatch.setattr(readers, "_queue", Queue(QUEUE_MAX))
 
 
 @pytest.fixture(scope="module")

@@ -69,7 +69,6 @@ def test_a_hit_counts_its_view_once_for_each_reader(
     guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path, views = make_hot(guest, services, post := services.article()), []
-    monkeypatch.setattr(readers, "_thread", Mock())
     monkeypatch.setattr(readers, "_queue", Mock(put_nowait=views.append))
 
     def views_after(address: str = "127.0.0.1", **headers: str) -> int:

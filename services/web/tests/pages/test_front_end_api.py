@@ -1,7 +1,6 @@
 """Tests the REST routes with the home page's lists and the views of a post."""
 
 from collections.abc import Callable
-from unittest.mock import Mock
 
 import pytest
 from board_services import BoardServices
@@ -25,7 +24,6 @@ Join = Callable[..., Visitor]
 def queued(monkeypatch: pytest.MonkeyPatch) -> list[tuple[int, str]]:
     """The pairs of post and reader that would go to Valkey, which counts equal pairs once."""
     views: list[tuple[int, str]] = []
-    monkeypatch.setattr(readers, "_thread", Mock())
     monkeypatch.setattr(readers._queue, "put_nowait", views.append)
     return views
 

@@ -85,7 +85,7 @@ def test_blocks_that_cannot_be_read_or_collected_are_an_error(monkeypatch, caplo
 def test_a_task_logs_where_it_failed_without_the_message_and_is_kept(caplog) -> None:
     with without_table(ConfirmationMail):
         assert subscriptions.CONFIRMATIONS.attempt(uuid.uuid4()) == task_rows.PAUSE_MAX
-    (record,) = caplog.records
+    (record,) = [record for record in caplog.records if record.name == task_rows.__name__]
     assert record.levelno == logging.ERROR and "in attempt" in caplog.text and ConfirmationMail._meta.db_table not in caplog.text
 
 
