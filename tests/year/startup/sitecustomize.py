@@ -202,5 +202,4 @@ def exec_and_patch(loader, module, exec_module=SourceFileLoader.exec_module):
         PATCHES[module.__name__](module)
 
 
-# A finder in `sys.meta_path` would miss the modules that have aliases, because the product's own finder comes first.
 SourceFileLoader.exec_module = exec_and_patch
