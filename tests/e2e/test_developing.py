@@ -108,16 +108,16 @@ def test_a_saved_route_is_published_and_a_wrong_one_is_reported(copy: SourceCopy
     before = pids(copy)
     save(copy, manifest, original.replace("routes = [", f'routes = ["/{SERVICE}/v1/tags/{{tag}}", '))
     wait_until(lambda: "web" in restarted_since(copy, before), "the reload of web")
-    assert "nothing at /v1/tags/kafka" in requests.get(copy.urls["web"] + path, timeout=60).text  # The service has answered.
+    assert "no route /v1/tags/kafka" in requests.get(copy.urls["web"] + path, timeout=60).text  # The service has answered.
 
 
 def test_a_preloaded_library_is_reloaded_in_every_service(copy: SourceCopy) -> None:
     before = pids(copy)
     path = copy.root / "libs/servicekit/src/servicekit/rest/problems.py"
-    save(copy, path, path.read_text("utf-8").replace("there is nothing at", "THERE IS NOTHING AT"))
+    save(copy, path, path.read_text("utf-8").replace("there is no route", "THERE IS NO ROUTE"))
     assert restarted_since(copy, before) == before.keys() - {"broker", "valkey"}
     for service in ("web", SERVICE):
-        assert copy.ask(service, "GET", "nowhere").json()["title"] == "THERE IS NOTHING AT /v1/nowhere"
+        assert copy.ask(service, "GET", "nowhere").json()["title"].startswith("THERE IS NO ROUTE /v1/nowhere")
 
 
 def test_a_syntax_error_is_shown_and_the_next_save_loses_no_event(copy: SourceCopy) -> None:

@@ -347,7 +347,7 @@ WITHOUT_TEXTS = {
         """/v1/boards/{board_id} /v1/articles/cursors /v1/articles/total /v1/articles/gone /v1/articles/access
         /v1/articles/{article_id}/text /v1/articles/{article_id}/hidden /v1/articles/{article_id}/locked
         /v1/articles/{article_id}/pinned /v1/articles/{article_id}/board /v1/articles/{article_id}/likes
-        /v1/articles/{article_id}/likes/me /v1/articles/{article_id}/likes/{user_id} /v1/writers/{writer_id}/likes /v1/reading
+        /v1/articles/{article_id}/likes/me /v1/writers/{writer_id}/likes /v1/reading
         /v1/reading/articles /v1/decisions /v1/outbox /v1/articles/{article_id}/votes/me /v1/deletion-policy""",
     ),
     *_routes(

@@ -260,9 +260,7 @@ def test_editing_a_missing_article_gets_a_404(client: Client) -> None:
     refused(send(client, "PATCH", MISSING, {"title": "t"}), 404)
 
 
-@pytest.mark.parametrize(
-    "path", ["/v1/articles/0", f"/v1/articles/{2**63}", "/v1/articles/x", "/v1/articles/1/likes/07", "/v1/articles/"]
-)
+@pytest.mark.parametrize("path", ["/v1/articles/0", f"/v1/articles/{2**63}", "/v1/articles/x", "/v1/articles/07", "/v1/articles/"])
 def test_path_with_an_invalid_id_gets_a_404(client: Client, path: str) -> None:
     refused(client.get(path), 404)
 
@@ -430,23 +428,13 @@ def test_likes_count_each_user_once(client: Client) -> None:
     assert (found["version"], found["like_count"], found["like_version"]) == (1, 1, 3)
 
 
-def test_a_like_may_name_the_caller_in_its_path(client: Client) -> None:
-    article_id = create(client)["id"]
-    path = f"/v1/articles/{article_id}/likes"
-    liked = {"article_id": article_id, "like_count": 1, "like_version": 1, "user_id": str(WRITER), "liked": True}
-    assert send(client, "PUT", f"{path}/{WRITER}").json() == liked
-    assert get(client, f"{path}/{WRITER}") == get(client, f"{path}/me") == liked
-    assert send(client, "DELETE", f"{path}/{WRITER}").json() == liked | {"like_count": 0, "like_version": 2, "liked": False}
-
-
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE"])
-def test_reading_or_changing_another_users_like_is_forbidden(client: Client, method: str) -> None:
-    path = f"/v1/articles/{create(client)['id']}/likes"
-    send(client, "PUT", f"{path}/me")
-    for other in (client_of(8), client_of(9, staff=True)):
-        assert refused(send(other, method, f"{path}/{WRITER}"), 403) == ["user_id"]
-    assert refused(send(Client(), method, f"{path}/{WRITER}"), 401) == []
-    assert list(Like.objects.values_list("user_id", flat=True)) == [WRITER]
+def test_a_user_id_in_the_path_of_a_like_gets_a_404_that_names_the_route(client: Client, method: str) -> None:
+    path = f"/v1/articles/{create(client)['id']}/likes/{WRITER}"
+    response = send(client, method, path)
+    refused(response, 404)
+    assert response.json()["title"] == f"there is no route {path}; did you mean /v1/articles/{{id}}/likes/me?"
+    assert not Like.objects.exists()
 
 
 def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:

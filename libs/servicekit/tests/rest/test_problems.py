@@ -152,6 +152,24 @@ def test_unknown_path_gets_404(client: Client, path: str) -> None:
     problem(client.get(path), 404)
 
 
+@pytest.mark.parametrize(
+    ("path", "advice"),
+    [
+        ("/v1/notes/5/stars/7", "did you mean /v1/notes/{id}/stars/me?"),
+        ("/v1/notes/five", "did you mean /v1/notes/{id}?"),
+        ("/v1/notes/5/other", "the OpenAPI document lists the routes"),  # Two routes are equally near.
+        ("/v1/notes/5/stars/me", "the OpenAPI document lists the routes"),  # It is a route of another service.
+        ("/v1/other/5", "the OpenAPI document lists the routes"),
+    ],
+)
+def test_unknown_path_gets_the_only_route_that_is_near_it(
+    client: Client, monkeypatch: pytest.MonkeyPatch, path: str, advice: str
+) -> None:
+    routes = ["/v1/notes/{id}", "/v1/notes/{id}/text", "/v1/notes/{id}/stars", "/v1/notes/{id}/stars/me"]
+    monkeypatch.setattr("servicekit.rest.public_routes._all_routes", lambda: routes)
+    assert problem(client.get(path), 404)["title"] == f"there is no route {path}; {advice}"
+
+
 def test_unknown_host_header_gets_400(client: Client) -> None:
     problem(client.get("/v1/things", headers={"Host": "evil.example"}), 400)
 

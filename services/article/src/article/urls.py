@@ -29,7 +29,6 @@ urlpatterns = [
     path("v1/articles/<id:article_id>/board", declare(Rule.STAFF, moderation.MoveView.as_view())),
     path("v1/articles/<id:article_id>/likes", declare(Rule.POSTS, articles.LikesView.as_view())),
     path("v1/articles/<id:article_id>/likes/me", declare(Rule.POSTS, articles.MyLikeView.as_view())),
-    path("v1/articles/<id:article_id>/likes/<id:user_id>", declare(Rule.POSTS, articles.UserLikeView.as_view())),
     path("v1/articles/<id:article_id>/poll", declare(Rule.POSTS, polls.PollView.as_view())),
     path("v1/articles/<id:article_id>/votes/me", declare(Rule.POSTS, polls.MyVoteView.as_view())),
     path("v1/writers/<id:writer_id>/articles", declare(Rule.OWN, writers.ArticlesView.as_view())),

@@ -182,8 +182,12 @@ def bad_request(request: HttpRequest, exception: Exception) -> JsonResponse:
 
 
 def not_found(request: HttpRequest, exception: Exception) -> JsonResponse:
-    """Django's handler404: no such path."""
-    return _plain(404, "not_found", f"there is nothing at {request.path}")
+    """Django's handler404: no route has this path. The title must not read as if an object were missing."""
+    from servicekit.rest import public_routes  # noqa: PLC0415 - only a wrong path needs it
+
+    suggestion = public_routes.suggest(request.path)
+    advice = f"did you mean {suggestion}?" if suggestion else "the OpenAPI document lists the routes"
+    return _plain(404, "not_found", f"there is no route {request.path}; {advice}")
 
 
 def server_error(request: HttpRequest) -> JsonResponse:

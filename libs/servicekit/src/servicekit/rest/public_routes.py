@@ -34,6 +34,20 @@ def is_public(own_path: str) -> bool:
     return any(pattern.fullmatch(own_path) for pattern in _own_patterns())
 
 
+def suggest(path: str) -> str | None:
+    """Return the public route that differs from the path only in its last segment, or None unless there is exactly one."""
+    parent = path.rpartition("/")[0]
+    siblings = [route for route in _all_routes() if re.fullmatch(route_syntax.expression(route.rpartition("/")[0]), parent)]
+    if len(siblings) != 1 or re.fullmatch(route_syntax.expression(siblings[0]), path):
+        return None
+    return siblings[0]
+
+
+@cache
+def _all_routes() -> list[str]:
+    return [route for manifest in manifests().values() for route in declared_in(manifest)]
+
+
 @cache
 def _own_patterns() -> list[re.Pattern[str]]:
     name = settings.SERVICE.replace("_", "-")

@@ -26,7 +26,7 @@ from servicekit.outbox import idempotency
 from servicekit.rest import etags, service_key
 from servicekit.rest.caching import cacheable
 from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
-from servicekit.rest.identity import WriterInput, caller_of, reader_of, require_own_id
+from servicekit.rest.identity import WriterInput, caller_of, reader_of
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
 from servicekit.rest.parsing import body_of, query_of, shared
 from servicekit.rest.problems import Conflict
@@ -409,26 +409,6 @@ class MyLikeView(APIView):
     def _set(request: Request, article_id: int, *, liked: bool) -> Response:
         caller = caller_of(request)
         return _like(request, services.like_set(article_id=article_id, user_id=caller.id, liked=liked, by=caller), liked=liked)
-
-
-class UserLikeView(MyLikeView):
-    """The same as `likes/me`, with the caller's id in the path. 403 for any other id."""
-
-    def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
-        super().initial(request, *args, **kwargs)
-        require_own_id(request, "user_id", kwargs["user_id"])
-
-    @extend_schema(responses=LikeOutput)
-    def get(self, request: Request, article_id: int, **path: int) -> Response:
-        return super().get(request, article_id)
-
-    @extend_schema(request=None, responses=LikeOutput)
-    def put(self, request: Request, article_id: int, **path: int) -> Response:
-        return super().put(request, article_id)
-
-    @extend_schema(responses={200: LikeOutput})
-    def delete(self, request: Request, article_id: int, **path: int) -> Response:
-        return super().delete(request, article_id)
 
 
 def _like(request: Request, article: Article, *, liked: bool) -> Response:
