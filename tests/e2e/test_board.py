@@ -289,7 +289,7 @@ def test_invalid_event_becomes_a_dead_letter_and_consumers_continue(board: Runni
 
 def test_refused_writes_leave_no_event(board: RunningBoard) -> None:
     headers = {"X-Correlation-Id": f"e2e-{uuid.uuid4()}"}
-    bad = {"board_id": "1", "title": "", "content": "", "writer_id": "1"}
+    bad = {"board_id": "1", "title": "", "content": ""}
     answers = [
         board.call("article", "POST", "articles", bad, headers=headers),
         board.call("article", "PATCH", "articles/1", {"title": "title"}, headers=headers),

@@ -79,7 +79,7 @@ def tell_story(board: RunningBoard, services: Services) -> Json:
 
     def send(service: str, method: str, path: str, **body: Any) -> Any:
         headers = {"Authorization": f"Bearer {account['token']}"} if account else {}
-        answer = board.ask(service, method, path, body | {"writer_id": writer_id}, headers=headers)
+        answer = board.ask(service, method, path, body if account else body | {"writer_id": writer_id}, headers=headers)
         assert answer.ok, answer.text
         return answer.json().get("id") if answer.content else None
 

@@ -114,7 +114,6 @@ def test_texts_of_the_maximum_length_are_stored_whole(client: Client) -> None:
         ({"board_id": str(2**63)}, "board_id"),
         ({"board_id": 1.0}, "board_id"),
         ({"board_id": 2**53 + 1}, "board_id"),
-        ({"writer_id": "me"}, "writer_id"),
         ({"title": ""}, "title"),
         ({"title": "   "}, "title"),
         ({"title": "\u3164"}, "title"),  # This title and the next have only invisible characters.
@@ -260,7 +259,9 @@ def test_editing_a_missing_article_gets_a_404(client: Client) -> None:
     refused(send(client, "PATCH", MISSING, {"title": "t"}), 404)
 
 
-@pytest.mark.parametrize("path", ["/v1/articles/0", f"/v1/articles/{2**63}", "/v1/articles/x", "/v1/articles/07", "/v1/articles/"])
+@pytest.mark.parametrize(
+    "path", ["/v1/articles/0", f"/v1/articles/{2**63}", "/v1/articles/x", "/v1/articles/07", "/v1/articles/"]
+)
 def test_path_with_an_invalid_id_gets_a_404(client: Client, path: str) -> None:
     refused(client.get(path), 404)
 
@@ -437,14 +438,16 @@ def test_a_user_id_in_the_path_of_a_like_gets_a_404_that_names_the_route(client:
     assert not Like.objects.exists()
 
 
-def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
-    created = create(client_of(7), board_id=2, writer_id=7)
-    assert (created["board_id"], created["writer_id"]) == ("2", "7")
-    assert refused(send(client, "POST", "/v1/articles", GIVEN | {"writer_id": "7"}), 403) == ["writer_id"]
-    path = f"/v1/articles/{created['id']}"
-    assert refused(send(client_of(7), "PATCH", path, {"title": "t", "writer_id": "8"}), 403) == ["writer_id"]
+def test_a_board_id_may_be_a_number(client: Client) -> None:
+    assert create(client, board_id=2)["board_id"] == "2"
+
+
+@pytest.mark.parametrize("writer_id", [str(WRITER), "8", None])
+def test_a_body_that_names_a_writer_is_refused(client: Client, writer_id: str | None) -> None:
+    path = f"/v1/articles/{create(client)['id']}"
+    assert refused(send(client, "POST", "/v1/articles", GIVEN | {"writer_id": writer_id}), 400) == ["writer_id"]
+    assert refused(send(client, "PATCH", path, {"title": "t", "writer_id": writer_id}), 400) == ["writer_id"]
     assert len(published()) == 1
-    assert send(client_of(7), "PATCH", path, created | {"title": "t"}).json()["title"] == "t"
 
 
 # The service as a whole.

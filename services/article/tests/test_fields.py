@@ -41,7 +41,7 @@ TESTED_ELSEWHERE = {"Vote", "AnonymizedVotes"}
 KEPT_WHEN_EMPTIED: set[str] = set()
 NOT_EXPORTED: set[str] = set()
 NOT_IMPORTED = {"poll"}  # The archive has its results as a table in the content.
-NOT_COMPARED = {"writer_id"}  # It can only be the caller, and each caller has their own keys.
+NOT_COMPARED: set[str] = set()
 IN_THE_LOG = {"reason"}  # The moderation log stores it.
 NOT_STORED = {"article_id", "has_poll", "poll_text", "reading"}  # The API and the events derive these from stored fields.
 # A valid value for each field whose type alone does not suggest one.

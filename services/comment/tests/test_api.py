@@ -497,14 +497,18 @@ def test_callers_correlation_id_is_in_the_event_and_the_response(client: Client)
     assert [event.correlationid for event in published()] == ["mine-1"]
 
 
-def test_a_body_may_name_only_the_caller_as_its_writer(client: Client) -> None:
-    created = create(client_of(7), article_id=int(ARTICLE), writer_id=7)
-    assert (created["article_id"], created["writer_id"]) == (ARTICLE, "7")
+def test_an_article_id_may_be_a_number(client: Client) -> None:
+    assert create(client, article_id=int(ARTICLE))["article_id"] == ARTICLE
+
+
+@pytest.mark.parametrize("writer_id", [str(WRITER), "8", None])
+def test_a_body_that_names_a_writer_is_refused(client: Client, writer_id: str | None) -> None:
+    created = create(client)
     for response in (
-        send(client, "POST", "/v1/comments", VALID_BODY | {"writer_id": "7"}),
-        send(client_of(7), "PATCH", f"/v1/comments/{created['id']}", {"content": "c", "writer_id": "8"}),
+        send(client, "POST", "/v1/comments", VALID_BODY | {"writer_id": writer_id}),
+        send(client, "PATCH", f"/v1/comments/{created['id']}", {"content": "c", "writer_id": writer_id}),
     ):
-        assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (403, ["writer_id"])
+        assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (400, ["writer_id"])
     assert len(published()) == 1
 
 

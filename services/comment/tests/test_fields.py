@@ -34,7 +34,7 @@ TESTED_ELSEWHERE: set[str] = set()  # Tests of their own show what erasure and e
 KEPT_WHEN_DELETED: set[str] = set()
 NOT_EXPORTED: set[str] = set()
 NOT_IMPORTED: set[str] = set()
-NOT_COMPARED = {"writer_id"}  # It can only be the caller, and each caller has their own keys.
+NOT_COMPARED: set[str] = set()
 IN_THE_LOG = {"reason"}  # The moderation log stores it.
 # These are derived, or belong to the thread.
 NOT_STORED = {"comment_id", "depth", "comment_count", "comment_version", "last_comment_at"}

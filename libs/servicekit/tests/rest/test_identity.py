@@ -22,12 +22,10 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from django.http import HttpResponse
 from django.test import Client
 from redis import exceptions
-from rest_framework.exceptions import ValidationError
-from rest_framework.fields import CharField
 from service_suite import client_of, private_key, token
 from servicekit.rest import revocations
 from servicekit.rest.fields import ID_MAX
-from servicekit.rest.identity import Caller, WriterInput, public_key, reader_of, sign, verify
+from servicekit.rest.identity import Caller, public_key, reader_of, require_own_id, sign, verify
 from servicekit.rest.problems import FieldForbidden
 
 KIM = Caller(ID_MAX, "김철수", is_staff=True)  # A Korean name, to test text that is not ASCII.
@@ -186,34 +184,14 @@ def test_401_response_names_the_cause(change: dict | None, code: str, detail: st
     assert (problem["code"], problem["title"]) == (code, detail)
 
 
-def test_a_body_may_name_only_the_caller_as_its_writer_even_for_staff() -> None:
-    """`WriterInput` accepts an optional `writer_id` in a request body, checks it against the token, and drops it."""
-
-    def read(**body: object) -> dict[str, Any]:
-        return WriterInput.read(SimpleNamespace(user=KIM, data=body))
-
-    assert read() == read(writer_id=None) == read(writer_id=str(KIM.id)) == {}
-    with pytest.raises(ValidationError):
-        read(writer_id="kim")
+def test_only_the_callers_own_id_is_accepted_even_from_staff() -> None:
+    request = SimpleNamespace(user=KIM)
+    require_own_id(request, "writer_id", KIM.id)
     with pytest.raises(FieldForbidden) as refusal:
-        read(writer_id="7")
+        require_own_id(request, "writer_id", 7)
     assert (refusal.value.field, refusal.value.code) == ("writer_id", "not_caller")
     assert refusal.value.problem == f"the token belongs to user {KIM.id}, not 7; send the token of the user who acts"
     assert reader_of(SimpleNamespace(user=object())) is None
-
-
-def test_a_reused_serializer_reads_each_body_as_a_new_one_does() -> None:
-    class NoteInput(WriterInput):
-        text = CharField(max_length=3, required=False)
-
-    def outcome(body: object, *, reuse: bool) -> object:
-        try:
-            return NoteInput.read(SimpleNamespace(user=KIM, data=body), reuse=reuse)
-        except ValidationError as error:
-            return error.get_full_details()
-
-    for body in ({"text": "one"}, {}, {"text": "too long", "writer_id": "kim"}, {"text": "two"}, None, [], "text"):
-        assert outcome(body, reuse=True) == outcome(body, reuse=False)
 
 
 @pytest.mark.parametrize("stored", [exceptions.ConnectionError("away"), None], ids=["Valkey is down", "Valkey has no list"])

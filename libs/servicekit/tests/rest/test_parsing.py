@@ -1,12 +1,15 @@
-"""Tests the strict JSON parser for request bodies: its encodings, and the rejection of duplicate names."""
+"""Tests the strict JSON parser for request bodies: its encodings, and the rejection of duplicate names. Also tests `body_of`."""
 
 import io
 import random
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from rest_framework.exceptions import ParseError
-from servicekit.rest.parsing import StrictJsonParser, _without_duplicates
+from rest_framework.exceptions import ParseError, ValidationError
+from rest_framework.fields import CharField
+from rest_framework.serializers import Serializer
+from servicekit.rest.parsing import StrictJsonParser, _without_duplicates, body_of
 from servicekit.rest.problems import BadInput
 
 
@@ -54,3 +57,17 @@ def test_duplicate_name_is_found_in_linear_time(seed: int) -> None:
     with pytest.raises(BadInput) as caught:
         _without_duplicates([(Name(number), None) for number in [*range(1000), twice]])
     assert len(compared) < 1000 and caught.value.field == str(twice)
+
+
+def test_a_reused_serializer_reads_each_body_as_a_new_one_does() -> None:
+    class NoteInput(Serializer):
+        text = CharField(max_length=3, required=False)
+
+    def outcome(body: object, *, reuse: bool) -> object:
+        try:
+            return body_of(SimpleNamespace(data=body, stream=io.BytesIO()), NoteInput, reuse=reuse)
+        except ValidationError as error:
+            return error.get_full_details()
+
+    for body in ({"text": "one"}, {}, {"text": "too long"}, {"text": "two"}, None, [], "text"):
+        assert outcome(body, reuse=True) == outcome(body, reuse=False)

@@ -9,6 +9,7 @@ from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import generics, pagination, serializers
 from rest_framework.decorators import api_view, permission_classes
 from rest_framework.response import Response
+from servicekit.rest.identity import TextInput
 from servicekit.rest.pagination import PageQuery
 from servicekit.rest.parsing import body_of
 from servicekit.rest.unknown_names import HEADER, HEADER_LENGTH_MAX, NAMES_MAX, prefers_strict
@@ -22,7 +23,7 @@ class Option(serializers.Serializer):
     label = serializers.CharField(required=False)
 
 
-class Body(serializers.Serializer):
+class Body(TextInput):
     parent_id = serializers.CharField(required=False)
     first = Option(required=False)
     options = Option(many=True, required=False)
@@ -76,6 +77,21 @@ def test_strict_handling_suggests_names_and_writes_nothing() -> None:
         "first.lable": "unknown field; did you mean first.label?",
         "first.x": "unknown field; use one of label",
     }
+
+
+@pytest.mark.parametrize("headers", [{}, STRICT])
+def test_a_refused_field_gets_its_own_problem_however_many_unknown_names_come_first(headers: dict[str, str]) -> None:
+    body = {f"extra{number}": 1 for number in range(NAMES_MAX + 1)} | {"writer_id": "7"}
+    response = Client(headers=headers).post("/v1/write", body, JSON)
+    assert (response.status_code, written) == (400, [])
+    problem = "the token says who writes; leave this field out"
+    assert response.json()["errors"] == [{"field": "writer_id", "problem": problem, "code": "unknown"}]
+
+
+@pytest.mark.parametrize("content_type", ["Application/JSON; charset=utf-8", "application/*", "*/*"])
+def test_a_refused_field_is_found_with_every_content_type_that_the_view_parses(content_type: str) -> None:
+    assert Client().generic("POST", "/v1/write", "{}", content_type).status_code == 201
+    assert Client().generic("POST", "/v1/write", '{"writer_id": "7"}', content_type).status_code == 400
 
 
 def test_strict_handling_accepts_a_right_request() -> None:

@@ -22,7 +22,6 @@ from rest_framework.serializers import Serializer
 
 from servicekit.rest import revocations
 from servicekit.rest.fields import IdInputField, parse_id
-from servicekit.rest.parsing import shared
 from servicekit.rest.problems import FieldForbidden
 from servicekit.runtime import environment
 
@@ -196,27 +195,11 @@ def require_own_id(request: Request, field: str, user_id: int) -> None:
         raise FieldForbidden(field, problem, "not_caller")
 
 
-class WriterInput(Serializer[Any]):
-    """A body that may name its writer. The writer is always the caller, so any other id is refused."""
+class TextInput(Serializer[Any]):
+    """The token says who writes, so a body with `writer_id` gets 400."""
 
-    writer_id = IdInputField(required=False, allow_null=True, help_text="Optional. 403 unless it is the id of the token's user.")
-
-    @classmethod
-    def read(cls, request: Request, *, reuse: bool = False) -> dict[str, Any]:
-        """The valid fields of the request's body, without `writer_id`.
-
-        `reuse` saves time with the `shared` instance, which suits a class that keeps no state and needs no `initial_data`.
-        Raises ValidationError if a field is invalid, and FieldForbidden if `writer_id` is not the caller's.
-        """
-        if reuse and isinstance(request.data, dict):  # Only `is_valid` has the right error for a body of `null`.
-            fields = dict(shared(cls).run_validation(request.data))
-        else:
-            given = cls(data=request.data)
-            given.is_valid(raise_exception=True)
-            fields = dict(given.validated_data)
-        if (writer_id := fields.pop("writer_id", None)) is not None:
-            require_own_id(request, "writer_id", writer_id)
-        return fields
+    # If the field were ignored like any unknown one, a text that names somebody else would appear under the caller's name.
+    refused_fields: ClassVar[dict[str, str]] = {"writer_id": "the token says who writes; leave this field out"}
 
 
 class HandOverInput(Serializer[Any]):

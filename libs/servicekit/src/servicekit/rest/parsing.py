@@ -29,14 +29,21 @@ def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) 
     return read(text, serializer)
 
 
-def body_of(request: Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    """Return the body's fields as validated by the serializer. Raises ValidationError or BadInput if the body is invalid."""
-    given = serializer(data=request.data)
-    given.is_valid(raise_exception=True)
+def body_of(request: Request, serializer: type[Serializer[Any]], *, reuse: bool = False) -> Mapping[str, Any]:
+    """Return the body's fields as validated by the serializer. Raises ValidationError or BadInput if the body is invalid.
+
+    `reuse` saves time with the `shared` instance, which suits a class that keeps no state and needs no `initial_data`.
+    """
+    if reuse and isinstance(request.data, dict):  # Only `is_valid` has the right error for a body of `null`.
+        fields = shared(serializer).run_validation(request.data)
+    else:
+        given = serializer(data=request.data)
+        given.is_valid(raise_exception=True)
+        fields = given.validated_data
     # DRF takes a missing body for an empty object; the OpenAPI documents require one.
     if request.stream is None:
         raise BadInput("body", "a JSON object is needed; it may be empty: {}", "required")
-    return dict(given.validated_data)
+    return dict(fields)
 
 
 @lru_cache(CACHE_SIZE)

@@ -1,7 +1,7 @@
 """Reports the query parameters and body fields of a request that its route does not declare (ADR 0161).
 
 They are ignored, and listed in a response header. With `Prefer: handling=strict` (RFC 7240), the request is refused instead,
-before its view runs.
+before its view runs. A field that the body's serializer lists in `refused_fields`, with the problem to report, is always refused.
 """
 
 import io
@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 from http import HTTPStatus
+from itertools import chain
 from typing import Any
 from urllib.parse import quote, unquote_plus
 
@@ -17,7 +18,8 @@ from django.http import HttpRequest, HttpResponseBase, JsonResponse
 from django.utils.cache import patch_vary_headers
 from rest_framework.exceptions import ParseError, ValidationError
 from rest_framework.request import Request
-from rest_framework.serializers import Serializer
+from rest_framework.serializers import BaseSerializer, Serializer
+from rest_framework.utils.mediatypes import media_type_matches
 
 from servicekit.rest import known_names, parsing, problems
 
@@ -82,8 +84,10 @@ class UnknownNamesMiddleware:
         operation = known_names.operation_of(view, request.method) if hasattr(view, "cls") else None
         if operation is None:
             return None
+        body = _json_body(request) if operation.body is not None else None
         try:
-            _record(request, _in_request(request, operation))
+            _check_refused_fields(body, operation.body)
+            _record(request, chain(_in_query(request, operation), _in_value(body, operation.body)))
         except ValidationError as error:
             problem = problems.handle(error, {"request": request})
             assert problem is not None
@@ -117,19 +121,28 @@ def _record(request: HttpRequest | Request, names: Iterable[Unknown]) -> None:
         raise ValidationError({path: unknown.problem() for path, unknown in found.items()}, "unknown")
 
 
-def _in_request(request: HttpRequest, operation: known_names.Operation) -> Iterator[Unknown]:
+def _json_body(request: HttpRequest) -> Any:
+    """Return the parsed body, or None if it is not valid JSON. The view reports that, if it needs the body."""
+    if not media_type_matches(known_names.JSON, request.content_type or ""):  # The view also parses `*/*` as JSON.
+        return None
+    try:
+        return parsing.StrictJsonParser().parse(io.BytesIO(request.body))
+    except (ParseError, problems.BadInput, RecursionError, RequestDataTooBig):
+        return None
+
+
+def _check_refused_fields(body: Any, serializer: BaseSerializer[Any] | None) -> None:
+    for name, problem in getattr(serializer, "refused_fields", {}).items():
+        if isinstance(body, dict) and name in body:
+            raise ValidationError({name: problem}, "unknown")
+
+
+def _in_query(request: HttpRequest, operation: known_names.Operation) -> Iterator[Unknown]:
     # `request.GET` would also decode the values, for which views have a cache.
     for pair in request.META.get("QUERY_STRING", "").split("&"):
         name = unquote_plus(pair.partition("=")[0])
         if pair and name not in operation.parameters:
             yield Unknown("parameter", name, operation.parameters)
-    if operation.body is None or request.content_type != known_names.JSON:
-        return
-    try:
-        body = parsing.StrictJsonParser().parse(io.BytesIO(request.body))
-    except (ParseError, problems.BadInput, RecursionError, RequestDataTooBig):
-        return  # The view reports that, if it needs the body.
-    yield from _in_value(body, operation.body)
 
 
 def _in_value(value: Any, field: Any, prefix: str = "") -> Iterator[Unknown]:

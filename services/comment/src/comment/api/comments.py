@@ -25,9 +25,9 @@ from servicekit.outbox import idempotency
 from servicekit.rest import etags
 from servicekit.rest.caching import cacheable
 from servicekit.rest.fields import ID_MAX, IdField, IdInputField, IdsField, TextField, TimeField
-from servicekit.rest.identity import WriterInput, caller_of, reader_of
+from servicekit.rest.identity import TextInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed
-from servicekit.rest.parsing import query_of, shared
+from servicekit.rest.parsing import body_of, query_of, shared
 from servicekit.rest.problems import Conflict, NotFound
 from servicekit.runtime import change_feed
 
@@ -64,7 +64,7 @@ class CommentOutput(serializers.Serializer[Comment]):
         return comment.content if selectors.may_read(comment, self.context.get("reader")) else ""
 
 
-class CommentInput(WriterInput):
+class CommentInput(TextInput):
     # Whitespace is not trimmed, so that code keeps its indentation.
     content = TextField(max_length=CONTENT_MAX, trim_whitespace=False)
 
@@ -179,7 +179,7 @@ class CommentsView(APIView):
         404 for an article that never existed, 410 for a deleted one, 403 for a hidden one, and for members also for a locked one.
         A retry returns the saved comment even if the article has been locked or hidden since.
         """
-        fields = CommentCreateInput.read(request, reuse=True)
+        fields = body_of(request, CommentCreateInput, reuse=True)
         caller = caller_of(request)
         request_key = idempotency.key_of(request)
         try:
@@ -256,7 +256,7 @@ class CommentView(APIView):
         409 when `version` is given and is not the present one. A request that changes nothing, such as a retry, gets 200
         whatever its `version` and `If-Match`.
         """
-        fields = CommentUpdateInput.read(request)
+        fields = body_of(request, CommentUpdateInput)
         caller, request_key = caller_of(request), idempotency.key_of(request)
         # The retry of a saved edit only reads the comment, so a later lock does not refuse it.
         is_retry = idempotency.is_edit_saved(request_key, caller_id=caller.id, object_id=comment_id, given=(fields["content"],))
