@@ -120,11 +120,13 @@ class Database:
 
 @pytest.fixture(scope="session")
 def sqlite_url(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """The URL of the session's SQLite database, which is a temporary file."""
     return f"sqlite:///{tmp_path_factory.mktemp('sqlite')}/database.sqlite3"
 
 
 @pytest.fixture(scope="session")
 def postgresql_url() -> Iterator[str]:
+    """The URL of the session's PostgreSQL database. Without PostgreSQL, the test is skipped."""
     try:
         with postgresql("tests") as url:
             yield url

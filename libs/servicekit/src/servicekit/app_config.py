@@ -20,31 +20,35 @@ class ServiceConfig(AppConfig):
     when it is called. A dotted path also works. `manage.py check` reports a misspelt or invalid hook.
     """
 
-    # Factories of the threads that `manage.py worker` runs, such as the outbox relay. One that returns None adds no thread.
     worker_components: "Sequence[Callable[[], Component | None] | str]" = ()
+    """Factories of the threads that `manage.py worker` runs, such as the outbox relay. One that returns None adds no thread."""
 
-    # The documents in Valkey that the worker builds from Kafka's events. It needs the app `servicekit.projections`.
     projection: "DocumentProjection | None" = None
+    """The documents in Valkey that the worker builds from Kafka's events. It needs the app `servicekit.projections`."""
 
-    # A purge erases deleted texts from disk. These functions say whether there is something to erase that no event shows.
     needs_purge: Sequence[Callable[[], bool] | str] = ()
-    # These complete deletions that are under way, before Kafka's log is truncated. They get the time at which the purge began.
+    """Functions that say whether a purge, which erases deleted texts from disk, has something to erase that no event shows."""
+
     before_purge: Sequence[Callable[[datetime], None] | str] = ()
-    # These erase copies of deleted data, after Kafka's log is truncated. They get the same time.
+    """Functions that complete deletions under way, before a purge truncates Kafka's log. They get the time when it began."""
+
     after_purge: Sequence[Callable[[datetime], None] | str] = ()
+    """Functions that erase copies of deleted data, after a purge has truncated Kafka's log. They get the time when it began."""
 
-    # These return the names of the uploaded files that the rows refer to. A backup checks that it has them.
     required_files: Sequence[Callable[[], Iterable[str]] | str] = ()
-    # These run after a backup's rows are loaded, and before the migrations. The tables are still those of the backup's release.
+    """Functions that return the names of the uploaded files that the rows refer to. A backup checks that it has them."""
+
     after_restore: Sequence[Callable[[], None] | str] = ()
-    # These enqueue Celery tasks again, after Kafka may have lost some.
+    """Functions that run after a backup's rows are loaded, and before the migrations, so on the tables of its release."""
+
     after_lost_tasks: Sequence[Callable[[], None] | str] = ()
+    """Functions that enqueue Celery tasks again, after Kafka may have lost some."""
 
-    # Pairs of a name and a function that returns samples at each Prometheus scrape.
     metric_sources: "Sequence[tuple[str, Source | str]]" = ()
+    """Pairs of a name and a function that returns samples at each Prometheus scrape."""
 
-    # These start threads in the process that serves the pages. Only the web service calls them.
     beside_pages: Sequence[Callable[[], None] | str] = ()
+    """Functions that start threads in the process that serves the pages. Only the web service calls them."""
 
     @classproperty
     def default(cls: Any) -> bool:

@@ -8,8 +8,8 @@ from typing import Any
 
 from servicekit.runtime import cors_origins, debug_mode, environment, public_url, rest_settings
 
-# The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`.
 SERVICE = ""
+"""The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`."""
 
 SECRET_KEY = environment.text("DJANGO_SECRET_KEY", secrets.token_urlsafe(50))
 DEBUG = debug_mode.is_on()
@@ -20,6 +20,7 @@ ALLOWED_HOSTS += public_url.hosts(PUBLIC_URL)
 ROOT_URLCONF = "servicekit.urls"
 
 COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.db", "servicekit.upkeep.erasing"]
+"""The apps that every service needs. Begin INSTALLED_APPS with them."""
 MIDDLEWARE = [
     "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
@@ -29,13 +30,14 @@ MIDDLEWARE = [
     "servicekit.rest.conditions.ConditionsMiddleware",
     "servicekit.rest.unknown_names.UnknownNamesMiddleware",
 ]
+"""The middleware that every service needs. Append your own to it."""
 # These warnings of `manage.py check --deploy` do not apply to a JSON API with tokens: it has no page to be framed (W002), and no
 # cookie for CSRF (W003). HTTPS and HSTS are left to the reverse proxy (W004, W008).
 SILENCED_SYSTEM_CHECKS = ["security.W002", "security.W003", "security.W004", "security.W008"]
 TEMPLATES: list[dict[str, Any]] = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True}]
 
-# A service that keeps rows sets {"default": environment.database()}.
 DATABASES: dict[str, dict[str, Any]] = {}
+"""Django's databases. A service that keeps rows sets `{"default": environment.database()}`."""
 # The most connections that one server or worker opens to PostgreSQL. With None, every thread keeps a session of its own.
 DATABASE_POOL_SIZE: int | None = environment.whole_number("BOARD_DB_POOL_SIZE", 4, smallest=1, largest=100)
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
@@ -50,7 +52,8 @@ APPEND_SLASH = False
 # How long an HTTP server goes on serving its open keep-alive connections after SIGTERM.
 DRAIN_SECONDS = environment.whole_number("BOARD_DRAIN_SECONDS", 0, smallest=0, largest=300)
 SERVER_PROCESSES = 1  # A server has this many processes if there are as many cores. BOARD_SERVER_PROCESSES overrides it.
-SERVER_HOOKS: list[str] = []  # The dotted names of functions that a server calls once, before its first request.
+SERVER_HOOKS: list[str] = []
+"""The dotted names of functions that a server calls once, before its first request."""
 REQUEST_BYTES_MAX = 1 << 20
 DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 
@@ -132,8 +135,10 @@ VALKEY_URL = environment.valkey_url("VALKEY_URL", environment.DEFAULT_VALKEY_URL
 
 # The dotted name of a function that returns a `DocumentProjection`, to use in place of the `projection` of an AppConfig.
 PROJECTION: str | None = None
-GROUP = ""  # The name of the service's Kafka consumer group.
-# For a read model in database rows: the dotted name of its `servicekit.consuming.rebuild.Rebuild`, for `manage.py rebuild`.
+GROUP = ""
+"""The name of the service's Kafka consumer group."""
 REBUILD: str | None = None
-JOBS: dict[str, int] = {}  # Periodic jobs: name of a Celery task -> seconds between two runs.
+"""For a read model in database rows: the dotted name of its `servicekit.consuming.Rebuild`, for `manage.py rebuild`."""
+JOBS: dict[str, int] = {}
+"""The periodic jobs: the name of each Celery task, with the seconds between two runs."""
 QUEUE = ""  # The name of the service's Celery queue, if not SERVICE-jobs.

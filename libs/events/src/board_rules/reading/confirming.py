@@ -30,6 +30,7 @@ _neighbours = Neighbours(WEB_THREADS)
 def confirmed(request: HttpRequest | Request, rows: Iterable[Row]) -> list[Row]:
     """Return the rows whose articles the sender may read now, and which have the article's current version, in their order.
 
+    A row is any object with an article's `id`, and the `version` of the last event that was applied to it.
     Raises Unavailable, which becomes a 503, if the article service does not respond.
     """
     candidates, url = list(rows), f"{settings.ARTICLE_URL}/v1/articles/states"

@@ -166,4 +166,6 @@ def _infer_public(*, lacks_route: bool = False) -> bool | None:
 
 
 lease = Lease()
-scope, follow = lease.scope, lease.follow  # For the settings READING_SCOPE and SERVER_HOOKS, which name functions.
+scope = lease.scope  # For the setting READING_SCOPE, which names a function.
+follow = lease.follow
+"""A function for the setting SERVER_HOOKS. It starts a thread that fetches the reading policy again whenever that changes."""

@@ -44,7 +44,7 @@ class Rule(Enum):
 
 
 def declare(rule: Rule, view: View) -> View:
-    """Mark a view with its rule, and return it."""
+    """Mark a view with the rule that says who may use it, and return it. `ReadingMiddleware` refuses a view without a rule."""
     view.reading_rule = rule  # type: ignore[attr-defined]
     return view
 

@@ -76,3 +76,4 @@ class Changes:
 
 
 changes = Changes()
+"""The process's instance of `Changes`."""

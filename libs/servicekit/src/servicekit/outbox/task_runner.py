@@ -57,6 +57,6 @@ class TaskRunner:
 
 
 def make_task_runner() -> TaskRunner:
-    """Create the component. List this function in `worker_components` of an app's configuration."""
+    """Create the component that runs the service's enqueued Celery tasks. List this function in an app's `worker_components`."""
     observe_tasks()
     return TaskRunner()

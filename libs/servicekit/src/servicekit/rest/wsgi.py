@@ -17,7 +17,7 @@ NO_DATABASE = "django.db.backends.dummy"  # Django puts this engine in place of 
 
 
 def get_wsgi_application() -> "Application":
-    """Return Django's application, prepared for a service."""
+    """Return Django's WSGI application, prepared for a service. Call it in the service's `wsgi.py`, in place of Django's."""
     return prepared(wsgi.get_wsgi_application())
 
 

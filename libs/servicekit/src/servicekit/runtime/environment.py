@@ -55,7 +55,10 @@ def text(name: str, default: str | None = None) -> str:
 
 
 def url(name: str, schemes: tuple[str, ...], default: str | None = None) -> str:
-    """Return a URL with one of these schemes. An HTTP URL may not have a user, whose password would appear in error messages."""
+    """Return the URL in the environment variable `name`, which must have one of these schemes. It is required without `default`.
+
+    An HTTP URL may not have a user, whose password would appear in error messages.
+    """
     value = text(name, default)
     allowed = f"a URL that begins with {' or '.join(scheme + '://' for scheme in schemes)}"
     if not _SCHEME.match(value) and not _HOST_AND_PORT.fullmatch(value):
@@ -176,8 +179,9 @@ def _query(name: str, value: str) -> dict[str, str]:
 
 
 def database(name: str = "DATABASE_URL") -> dict[str, Any]:
-    """Django's database settings from `sqlite:////path/to/file` or `postgresql://user:password@host:port/name?query`.
+    """Return an entry for Django's DATABASES from the URL in the environment variable `name`.
 
+    The URL is `sqlite:////path/to/file` or `postgresql://user:password@host:port/name?query`.
     The query has parameters of libpq, such as sslmode and sslrootcert.
     """
     value = url(name, ("sqlite", "postgresql"))
