@@ -33,14 +33,14 @@ plugins:
   - mkdocstrings:
       handlers:
         python:
-          paths: [broker/src, libs/celery/src, libs/cluster/src, libs/events/src, libs/servicekit/src, libs/wire/src]
+          paths: [broker/src, libs/celery/src, libs/cluster/src, libs/events/src, libs/servicekit/src, libs/wire/src, tests/support]
           options:
             allow_inspection: false # the source is read, never imported
             docstring_style: null
-            filters: ["!^_", "!^log$"]
-            members_order: source
+            filters: ["!.*"] # what is rendered is promised, so a member appears only if its page lists it in `members`
+            group_by_category: false
+            inherited_members: true
             merge_init_into_class: true
-            show_if_no_docstring: true
             show_root_heading: true
             show_signature_annotations: true
             show_source: false
@@ -98,6 +98,7 @@ nav:
           - servicekit.projections: docs/api/projections.md
           - servicekit.envelope: docs/api/envelope.md
           - servicekit.testing: docs/api/servicekit-testing.md
+          - A service: docs/api/service.md
           - board_events: docs/api/events.md
           - tinykraft.testing: docs/api/testing.md
           - tinykraft_wire: docs/api/wire.md

@@ -5,6 +5,7 @@ docs/, the pages in `nav`, and whatever these link to. A linked source file gets
 a page that lists it. MkDocs itself then reports each link whose target or anchor is missing.
 """
 
+import logging
 import os
 import re
 from collections.abc import Iterator
@@ -22,6 +23,7 @@ ROOT = Path(__file__).resolve().parents[1]
 # Code is matched first, so that a link inside a code block or a code span is left alone.
 CODE_OR_LINK = re.compile(r"^ *```.*?^ *```$|`[^`\n]*`|\]\((?P<url>[^)\s]+)\)", re.DOTALL | re.MULTILINE)
 LIST_MARKER = re.compile(r" *(?P<marker>(?:[-*+]|\d+[.)]) +)")
+LISTED_MEMBERS = re.compile(r"^::: (\S+)\n +options:\n +members: \[([^]]*)\]", re.MULTILINE)
 PICTURES = frozenset({".gif", ".jpg", ".png", ".svg"})
 LANGUAGES = {
     ".py": "python",
@@ -34,6 +36,7 @@ LANGUAGES = {
     ".go": "go",
     ".xml": "xml",
 }
+log = logging.getLogger("mkdocs.hooks")  # Only warnings under this name fail a strict build.
 _building = ExitStack()  # It is open during a build, in which MkDocs itself prints nothing.
 
 
@@ -137,6 +140,14 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
 
     # Python-Markdown leaves the contents of an HTML element alone unless it has this attribute.
     return indent_lists(CODE_OR_LINK.sub(adapt, markdown)).replace("\n<details>", "\n<details markdown>")
+
+
+def on_page_content(html: str, page: Page, **_: object) -> None:
+    """Warn of a member that the API reference lists and the source lacks, which mkdocstrings leaves out silently."""
+    for owner, members in LISTED_MEMBERS.findall(page.markdown or ""):
+        for member in re.findall(r"\w+", members):
+            if f'id="{owner}.{member}"' not in html:
+                log.warning("%s lists %s.%s, which does not exist", page.file.src_uri, owner, member)
 
 
 def indent_lists(markdown: str) -> str:

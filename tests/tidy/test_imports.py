@@ -1,7 +1,7 @@
 """The rules about who may import which name.
 
 Whatever another package uses has a name without an underscore. A package is a directory, and a subpackage counts as another one.
-The code that people copy imports only what servicekit's API reference documents.
+The code that people copy imports only what the API reference documents.
 """
 
 import ast
@@ -18,10 +18,12 @@ FILES = sorted(path.relative_to(ROOT) for path in contents(ROOT) if path.is_file
 # These belong to named tuples and to the REST framework.
 NOT_PRIVATE = {"_asdict", "_fields", "_make", "_replace", "_request"}
 CORE_SERVICES = [f"services/{name}/src" for name in ("article", "comment", "popular", "read-view")]
-COPIED_DIRECTORIES = [*CORE_SERVICES, "cli/service_template", "examples"]
+TEMPLATE_AND_EXAMPLES = ["cli/service_template", "examples"]
 PACKAGES = [f"servicekit.{name}" for name in ("outbox", "inbox", "consuming", "projections")]
 # Templates and the diffs in guides are not valid Python, so their imports are found in the text.
-IMPORT = re.compile(r"\bfrom (servicekit[\w.]*) import (\([^)]*\)|[\w, ]+)|\bimport (servicekit[\w.]+)")
+IMPORT = re.compile(r"\bfrom ([\w.$]+) import (\([^)]*\)|[\w, ]+|\*)|\bimport ([\w.]+)")
+ENTRY = re.compile(r"^::: (\S+)(?:\n +options:\n +members: \[([^]]*)\])?", re.MULTILINE)
+OWN_MODULES = {path.stem for path in (*ROOT.glob("tests/support/*"), *ROOT.glob("*/src/*"), *ROOT.glob("*/*/src/*"))}
 
 
 def is_private(name: str) -> bool:
@@ -110,31 +112,65 @@ def test_private_name_is_found_only_outside_its_package(text: str, private: str)
 
 
 def documented_names() -> set[str]:
-    """Return the dotted names that the API reference has an entry for, with each of PACKAGES replaced by its `__all__`."""
-    pages = [page.read_text("utf-8") for page in (ROOT / "docs/api").glob("*.md")]
-    names = {name for page in pages for name in re.findall(r"^::: (\S+)", page, re.MULTILINE)} - set(PACKAGES)
-    for package in PACKAGES:
-        text = ROOT.joinpath("libs/servicekit/src", *package.split("."), "__init__.py").read_text("utf-8")
-        listed = text.partition("__all__ = [")[2].partition("]")[0]
-        names |= {f"{package}.{name}" for name in re.findall(r"\w+", listed)}
+    """Return the dotted names that the API reference renders: its entries, and the members that they list."""
+    names = set()
+    for page in (ROOT / "docs/api").glob("*.md"):
+        for name, members in ENTRY.findall(page.read_text("utf-8")):
+            names |= {name, *(f"{name}.{member}" for member in re.findall(r"\w+", members))}
     return names
 
 
-def undocumented_imports(text: str, documented: set[str]) -> list[str]:
-    """Return what the text imports from inside PACKAGES, unless that name or its module is documented."""
-    imported = []
+def imports_in(text: str) -> Iterator[str]:
+    """Yield the dotted names that a text imports. For `from module import *`, that is the module."""
     for module, clause, whole_module in IMPORT.findall(text):
-        names = re.sub(r" as \w+|#.*", "", clause)
-        imported += [whole_module] if whole_module else [f"{module}.{name}" for name in re.findall(r"\w+", names)]
-    inside = [name for name in imported if name.startswith(tuple(f"{package}." for package in PACKAGES))]
-    return [name for name in inside if not {name, name.rpartition(".")[0]} & documented]
+        names = re.findall(r"\w+", re.sub(r" as \w+|#.*", "", clause))
+        yield from [f"{module}.{name}" for name in names] or [module or whole_module]
 
 
-def test_core_services_template_examples_and_guides_import_only_documented_names() -> None:
-    code = [path for path in FILES if path.suffix in (".py", ".tpl") and any(map(path.is_relative_to, COPIED_DIRECTORIES))]
+def undocumented_imports(text: str, documented: set[str]) -> list[str]:
+    """Return what the text imports from inside PACKAGES, unless it is documented."""
+    inside = tuple(f"{package}." for package in PACKAGES)
+    return [name for name in imports_in(text) if name.startswith(inside) and name not in documented]
+
+
+def undocumented_uses(text: str, documented: set[str]) -> list[str]:
+    """Return the project's undocumented names that the text imports, reads from an imported module, or has as strings."""
+    used = set(re.findall(r'"(\w+\.[\w.]+)"', text))
+    for name in imports_in(text):
+        # A class is left out by its capital letter, because it may inherit from Django's.
+        attributes = re.findall(rf"\b(?=[a-z]){name.rpartition('.')[2]}\.(\w+)", text)
+        used |= {name, *(f"{name}.{attribute}" for attribute in attributes)}
+    return sorted(name for name in used - documented if name.partition(".")[0] in OWN_MODULES)
+
+
+def test_template_and_examples_use_only_documented_names() -> None:
+    documented = documented_names()
+    for directory in TEMPLATE_AND_EXAMPLES:
+        paths = [path for path in FILES if path.is_relative_to(directory) and ".py" in path.suffixes]
+        assert paths
+        for path in paths:
+            assert undocumented_uses((ROOT / path).read_text("utf-8"), documented) == [], f"docs/api lacks what {path} uses"
+
+
+@pytest.mark.parametrize(
+    ("text", "name"),
+    [
+        ("from board_rules.reading.routes import declare, rule_of", "board_rules.reading.routes.rule_of"),
+        ("from service_suite import bearer", "service_suite.bearer"),
+        ("from servicekit.urls import *", "servicekit.urls"),
+        ("from servicekit.runtime import environment\nenvironment.zone()", "servicekit.runtime.environment.zone"),
+        ('as_view(make_projection="servicekit.inbox.handling.make_inbox")', "servicekit.inbox.handling.make_inbox"),
+    ],
+)
+def test_undocumented_use_is_found(text: str, name: str) -> None:
+    assert undocumented_uses(text, documented_names()) == [name]
+
+
+def test_core_services_and_guides_import_only_documented_names() -> None:
+    code = [path for path in FILES if path.suffix == ".py" and any(map(path.is_relative_to, CORE_SERVICES))]
     # The tours quote the library's own code.
     guides = [path for path in FILES if path.suffix == ".md" and not path.is_relative_to("docs/tours")]
-    assert all(any(path.is_relative_to(directory) for path in code) for directory in COPIED_DIRECTORIES)
+    assert all(any(path.is_relative_to(directory) for path in code) for directory in CORE_SERVICES)
     documented, found = documented_names(), []
     for path in (*code, *guides):
         found += [f"{path}: {name}" for name in undocumented_imports((ROOT / path).read_text("utf-8"), documented)]
