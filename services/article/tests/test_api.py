@@ -438,15 +438,21 @@ def test_a_user_id_in_the_path_of_a_like_gets_a_404_that_names_the_route(client:
     assert not Like.objects.exists()
 
 
+def test_an_edit_may_name_only_the_caller_as_its_writer(client: Client) -> None:
+    created = create(client)
+    path = f"/v1/articles/{created['id']}"
+    assert refused(send(client, "PATCH", path, {"title": "t", "writer_id": "8"}), 403) == ["writer_id"]
+    assert send(client, "PATCH", path, created | {"title": "t"}).json()["title"] == "t"
+
+
 def test_a_board_id_may_be_a_number(client: Client) -> None:
     assert create(client, board_id=2)["board_id"] == "2"
 
 
 @pytest.mark.parametrize("writer_id", [str(WRITER), "8", None])
-def test_a_body_that_names_a_writer_is_refused(client: Client, writer_id: str | None) -> None:
-    path = f"/v1/articles/{create(client)['id']}"
+def test_a_new_text_that_names_a_writer_is_refused(client: Client, writer_id: str | None) -> None:
+    create(client)
     assert refused(send(client, "POST", "/v1/articles", GIVEN | {"writer_id": writer_id}), 400) == ["writer_id"]
-    assert refused(send(client, "PATCH", path, {"title": "t", "writer_id": writer_id}), 400) == ["writer_id"]
     assert len(published()) == 1
 
 

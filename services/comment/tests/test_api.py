@@ -502,14 +502,19 @@ def test_an_article_id_may_be_a_number(client: Client) -> None:
 
 
 @pytest.mark.parametrize("writer_id", [str(WRITER), "8", None])
-def test_a_body_that_names_a_writer_is_refused(client: Client, writer_id: str | None) -> None:
-    created = create(client)
-    for response in (
-        send(client, "POST", "/v1/comments", VALID_BODY | {"writer_id": writer_id}),
-        send(client, "PATCH", f"/v1/comments/{created['id']}", {"content": "c", "writer_id": writer_id}),
-    ):
-        assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (400, ["writer_id"])
+def test_a_new_text_that_names_a_writer_is_refused(client: Client, writer_id: str | None) -> None:
+    create(client)
+    response = send(client, "POST", "/v1/comments", VALID_BODY | {"writer_id": writer_id})
+    assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (400, ["writer_id"])
     assert len(published()) == 1
+
+
+def test_an_edit_may_name_only_the_caller_as_its_writer(client: Client) -> None:
+    created = create(client)
+    path = f"/v1/comments/{created['id']}"
+    response = send(client, "PATCH", path, {"content": "c", "writer_id": "8"})
+    assert (response.status_code, [error["field"] for error in response.json()["errors"]]) == (403, ["writer_id"])
+    assert send(client, "PATCH", path, created | {"content": "c"}).json()["content"] == "c"
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

@@ -9,7 +9,7 @@ from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import generics, pagination, serializers
 from rest_framework.decorators import api_view, permission_classes
 from rest_framework.response import Response
-from servicekit.rest.identity import TextInput
+from servicekit.rest.identity import NewTextInput
 from servicekit.rest.pagination import PageQuery
 from servicekit.rest.parsing import body_of
 from servicekit.rest.unknown_names import HEADER, HEADER_LENGTH_MAX, NAMES_MAX, prefers_strict
@@ -23,7 +23,7 @@ class Option(serializers.Serializer):
     label = serializers.CharField(required=False)
 
 
-class Body(TextInput):
+class Body(NewTextInput):
     parent_id = serializers.CharField(required=False)
     first = Option(required=False)
     options = Option(many=True, required=False)

@@ -195,11 +195,27 @@ def require_own_id(request: Request, field: str, user_id: int) -> None:
         raise FieldForbidden(field, problem, "not_caller")
 
 
-class TextInput(Serializer[Any]):
-    """The token says who writes, so a body with `writer_id` gets 400."""
+class NewTextInput(Serializer[Any]):
+    """The body of a new text. The token says who writes, so a body with `writer_id` gets 400."""
 
     # If the field were ignored like any unknown one, a text that names somebody else would appear under the caller's name.
     refused_fields: ClassVar[dict[str, str]] = {"writer_id": "the token says who writes; leave this field out"}
+
+
+class EditInput(Serializer[Any]):
+    """The body of an edit. A client may send back the text that it has fetched, which names its writer."""
+
+    writer_id = IdInputField(required=False, allow_null=True, help_text="Optional. 403 unless it is the id of the token's user.")
+
+    @classmethod
+    def read(cls, request: Request) -> dict[str, Any]:
+        """Return the body's valid fields without `writer_id`. Raises FieldForbidden if that is not the caller's."""
+        given = cls(data=request.data)
+        given.is_valid(raise_exception=True)
+        fields = dict(given.validated_data)
+        if (writer_id := fields.pop("writer_id", None)) is not None:
+            require_own_id(request, "writer_id", writer_id)
+        return fields
 
 
 class HandOverInput(Serializer[Any]):

@@ -26,7 +26,7 @@ from servicekit.outbox import idempotency
 from servicekit.rest import etags, service_key
 from servicekit.rest.caching import cacheable
 from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
-from servicekit.rest.identity import TextInput, caller_of, reader_of
+from servicekit.rest.identity import EditInput, NewTextInput, caller_of, reader_of
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
 from servicekit.rest.parsing import body_of, query_of, shared
 from servicekit.rest.problems import Conflict
@@ -107,14 +107,14 @@ class ArticleItemOutput(ShortItemOutput):
     content = serializers.CharField(required=False, help_text="Left out with `view=short`.")
 
 
-class ArticleCreateInput(TextInput):
+class ArticleCreateInput(NewTextInput):
     board_id = IdInputField()
     title = TextField(max_length=TITLE_MAX)
     content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False)
     poll = PollFields(allow_null=True, required=False)
 
 
-class ArticleUpdateInput(TextInput, ReasonInput):
+class ArticleUpdateInput(EditInput, ReasonInput):
     title = TextField(max_length=TITLE_MAX, required=False)
     content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False, required=False)
     poll = PollFields(allow_null=True, required=False, help_text="Replaces the whole poll; null removes it.")
@@ -324,7 +324,7 @@ class ArticleView(APIView):
         403 for members while it is locked. 409 when `version` is given and is not the present one. A request that changes
         nothing, such as a retry, gets 200 whatever its `version` and `If-Match`, and does not mark the article as edited.
         """
-        fields = body_of(request, ArticleUpdateInput)
+        fields = ArticleUpdateInput.read(request)
         try:
             article = services.article_update(
                 article_id=article_id,

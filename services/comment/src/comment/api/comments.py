@@ -25,7 +25,7 @@ from servicekit.outbox import idempotency
 from servicekit.rest import etags
 from servicekit.rest.caching import cacheable
 from servicekit.rest.fields import ID_MAX, IdField, IdInputField, IdsField, TextField, TimeField
-from servicekit.rest.identity import TextInput, caller_of, reader_of
+from servicekit.rest.identity import EditInput, NewTextInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed
 from servicekit.rest.parsing import body_of, query_of, shared
 from servicekit.rest.problems import Conflict, NotFound
@@ -64,18 +64,18 @@ class CommentOutput(serializers.Serializer[Comment]):
         return comment.content if selectors.may_read(comment, self.context.get("reader")) else ""
 
 
-class CommentInput(TextInput):
+class CommentInput(serializers.Serializer[Any]):
     # Whitespace is not trimmed, so that code keeps its indentation.
     content = TextField(max_length=CONTENT_MAX, trim_whitespace=False)
 
 
-class CommentUpdateInput(CommentInput, ReasonInput):
+class CommentUpdateInput(CommentInput, EditInput, ReasonInput):
     version = serializers.IntegerField(
         min_value=1, required=False, help_text="The expected version; the change fails if it differs."
     )
 
 
-class CommentCreateInput(CommentInput):
+class CommentCreateInput(CommentInput, NewTextInput):
     article_id = IdInputField()
     parent_id = IdInputField(required=False, allow_null=True, default=None)
 
@@ -256,7 +256,7 @@ class CommentView(APIView):
         409 when `version` is given and is not the present one. A request that changes nothing, such as a retry, gets 200
         whatever its `version` and `If-Match`.
         """
-        fields = body_of(request, CommentUpdateInput)
+        fields = CommentUpdateInput.read(request)
         caller, request_key = caller_of(request), idempotency.key_of(request)
         # The retry of a saved edit only reads the comment, so a later lock does not refuse it.
         is_retry = idempotency.is_edit_saved(request_key, caller_id=caller.id, object_id=comment_id, given=(fields["content"],))
