@@ -12,7 +12,7 @@ from board_cli.services import ROOT
 
 def test_options_have_their_defaults_and_accept_values() -> None:
     up = build_parser().parse_args(["up"])
-    assert (up.detach, up.port_base, up.data.name, up.brokers) == (False, PORT_BASE, "data", 3)
+    assert (up.detach, up.port_base, up.data.name, up.brokers) == (False, PORT_BASE, "data", None)
     assert build_parser().parse_args(["up", "--brokers", "1"]).brokers == 1
     load = build_parser().parse_args(["load", "--seconds", "2.5", "--rate", "9"])
     assert (load.seconds, load.rate) == (2.5, 9.0)

@@ -23,7 +23,6 @@ from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 from tinykraft_wire.macos import raise_open_files_limit
 
 from board_cli import __version__, hints
-from board_cli.deployment.broker_count import Default
 from board_cli.deployment.current import deployment
 from board_cli.deployment.membership import BROKERS
 from board_cli.deployment.ports import BROKER_PORT_OFFSET, PORT_BASE, PORT_BASE_MAX, PORT_BASE_MIN, VALKEY_PORT_OFFSET
@@ -216,7 +215,7 @@ def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     up.add_argument("--without-link", action="store_true", help=argparse.SUPPRESS)  # for the supervisor of --detach
     up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
     brokers_help = f"brokers to begin with (default {BROKERS}; 1 for a low-memory club)"
-    up.add_argument("--brokers", type=int, choices=(1, BROKERS), default=Default(BROKERS), help=brokers_help)
+    up.add_argument("--brokers", type=int, choices=(1, BROKERS), help=brokers_help)
     up.add_argument(
         "--secure",
         action=argparse.BooleanOptionalAction,
@@ -269,6 +268,7 @@ class _DjangoArguments(argparse.Action):
 
 def _add_brokers_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     brokers = add("brokers", "List the brokers of the running board, add one, or remove one.")
+    brokers.set_defaults(throttle=None)  # Only the actions have that option.
     actions = brokers.add_subparsers(dest="action", metavar="[ACTION]")
 
     def action(name: str, help_text: str) -> argparse.ArgumentParser:

@@ -3,7 +3,6 @@
 `board down` stops the supervisor with SIGTERM. `State(pid, base port)` is the file in which the supervisor publishes its state.
 """
 
-import argparse
 import os
 import signal
 import subprocess
@@ -11,6 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from board_cli.__main__ import build_parser
 from board_cli.commands import down
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import State
@@ -43,7 +43,7 @@ def holder_of(layout: Layout, *more: str) -> "subprocess.Popen[str]":
 
 
 def run(data: Path) -> int:
-    return down.run(argparse.Namespace(data=data))
+    return down.run(build_parser().parse_args(["down", f"--data={data}"]))
 
 
 def test_down_stops_a_supervisor_that_is_still_starting(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

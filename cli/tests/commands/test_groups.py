@@ -1,9 +1,7 @@
 """Tests of the table that `board groups` prints: Kafka's columns, and dashes for missing values."""
 
-import argparse
-from pathlib import Path
-
 import pytest
+from board_cli.__main__ import build_parser
 from board_cli.commands import groups
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import State
@@ -14,7 +12,7 @@ def shown(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], r
     """Run the command as if the broker had reported `rows`, and return the words of each printed line."""
     monkeypatch.setattr(groups, "require_running", lambda data: (Layout(data), State(1, 8000)))
     monkeypatch.setattr(groups, "group_positions", lambda bootstrap_servers, **options: rows)
-    assert groups.run(argparse.Namespace(data=Path("/data"))) == 0
+    assert groups.run(build_parser().parse_args(["groups"])) == 0
     return [line.split() for line in capsys.readouterr().out.splitlines()]
 
 

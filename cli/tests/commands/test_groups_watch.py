@@ -1,6 +1,5 @@
 """`./board groups` with a group's name, `--json` and `--watch`, against a real broker."""
 
-import argparse
 import json
 from types import SimpleNamespace
 
@@ -55,9 +54,8 @@ def test_one_group_is_printed_with_its_name_unchanged(run):
     assert row.split()[:6] == [MARKUP, "orders", "0", "2", "5", "3"]
 
 
-def test_program_that_passes_only_the_data_directory_gets_all_groups(run, capsys):
-    groups.run(argparse.Namespace(data=None))
-    assert len(capsys.readouterr().out.splitlines()) == 3
+def test_all_groups_are_printed_unless_one_is_named(run):
+    assert len(run().splitlines()) == 3
 
 
 @pytest.mark.parametrize("options", [[], ["--json"], ["--watch"]])

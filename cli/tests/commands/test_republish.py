@@ -3,10 +3,10 @@
 A republish makes the services publish their whole state to Kafka again. `repair` is the function that does that work.
 """
 
-import argparse
 from pathlib import Path
 
 import pytest
+from board_cli.__main__ import build_parser
 from board_cli.commands import republish
 from board_cli.deployment.layout import Layout
 
@@ -15,7 +15,7 @@ def test_marker_remains_until_a_republish_completes(monkeypatch: pytest.MonkeyPa
     def interrupted(*arguments: object, **options: object) -> None:
         raise KeyboardInterrupt
 
-    layout, arguments = Layout(tmp_path), argparse.Namespace(data=tmp_path, accept_loss=False)
+    layout, arguments = Layout(tmp_path), build_parser().parse_args(["republish", f"--data={tmp_path}"])
     monkeypatch.setattr(republish, "require_running", lambda data: (layout, None))
     monkeypatch.setattr(republish, "repair", interrupted)
     with pytest.raises(KeyboardInterrupt):

@@ -13,7 +13,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
-from board_cli.__main__ import main
+from board_cli.__main__ import build_parser, main
 from board_cli.clients.api import NoResponse, Refused
 from board_cli.commands import seed
 from board_cli.deployment.layout import Layout
@@ -68,11 +68,11 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[FakeServic
     )
     monkeypatch.setattr(seed, "POLL_SECONDS", 0.0)
 
-    def seeded(board: FakeServices, behind: list[str], **options: int) -> int:
+    def seeded(board: FakeServices, behind: list[str], size: str = "--small") -> int:
         monkeypatch.setattr(seed.Board, "of", lambda layout: board)
         monkeypatch.setattr(seed, "import_records", lambda layout, records: board.imported.update(records))
         monkeypatch.setattr(seed, "wait_for_groups", lambda servers, groups, seconds, show: behind)
-        return seed.run(argparse.Namespace(data=tmp_path, small=not options, **options))
+        return seed.run(build_parser().parse_args(["seed", f"--data={tmp_path}", size]))
 
     return seeded
 
@@ -101,7 +101,7 @@ def test_posts_option_adds_that_many_posts_before_their_comments(
 
     monkeypatch.setattr(bulk_seed, "follow", follow)
     board = FakeServices()
-    assert run(board, [], posts=posts) == 0
+    assert run(board, [], f"--posts={posts}") == 0
     assert len(board.imported["articles"]) + copied.get("article", 0) == posts
     comments = len(board.imported["comments"]) + copied.get("comment", 0)
     assert f"{posts} posts, {comments} comments" in capsys.readouterr().out
@@ -117,7 +117,7 @@ def test_posts_option_names_its_bounds(text: str, capsys: pytest.CaptureFixture[
 def test_posts_that_could_fill_the_disk_are_refused(run: Callable[..., int], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bulk_seed.shutil, "disk_usage", lambda path: argparse.Namespace(free=50_000_000))
     with pytest.raises(CliError, match=r"10000 posts need about 200 MB, but .* has 50 MB free"):
-        run(FakeServices(), [], posts=10_000)
+        run(FakeServices(), [], "--posts=10000")
 
 
 def test_seed_waits_until_the_outboxes_are_empty(run: Callable[[FakeServices, list[str]], int]) -> None:

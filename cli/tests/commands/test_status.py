@@ -4,7 +4,6 @@ The command probes each process, reads the brokers' metrics (`find_problems`) an
 compared its read model with the services that own the data, its "origins" (`_comparison`).
 """
 
-import argparse
 import json
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -12,6 +11,7 @@ from pathlib import Path
 
 import pytest
 import requests
+from board_cli.__main__ import build_parser
 from board_cli.clients.broker_metrics import Finding
 from board_cli.clients.groups import BrokerSilent
 from board_cli.commands import status
@@ -48,7 +48,7 @@ class FakeBoard:
     lagging_partition: int = 0
 
     def run_status(self) -> int:
-        return status.run(argparse.Namespace(data=self.layout.data))
+        return status.run(build_parser().parse_args(["status", f"--data={self.layout.data}"]))
 
     def require_running(self, data: Path) -> tuple[Layout, State]:
         processes = [ProcessState(spec.name, self.statuses.get(spec.name, "ready"), 1, 0) for spec in self.specs]

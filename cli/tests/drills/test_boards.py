@@ -5,10 +5,12 @@ has a text `single` if it can also run with one replica.
 """
 
 import shlex
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from board_cli.__main__ import build_parser
+from board_cli.deployment import broker_count
 from board_cli.deployment.containers import DrillLayout
 from board_cli.deployment.layout import Layout
 from board_cli.drills import boards
@@ -50,7 +52,8 @@ def test_error_suggests_commands_for_a_second_board_without_conflicts(tmp_path: 
     lines = str(refusal.value).splitlines()[1:]
     up, drill, down = (build_parser().parse_args(shlex.split(line.partition("./board")[2])) for line in lines)
     assert up.data == drill.data == down.data and drill.name == "acks"
-    second = Layout(tmp_path / up.data, up.port_base, brokers=up.brokers)
+    second = Layout(tmp_path / up.data, up.port_base)
+    second = replace(second, brokers=broker_count.choose(second, up.brokers, print))
     assert "acks" in boards.offered(second) and not second.ports().keys() & first.ports().keys()
     check_data_directory(second)
     check_data_directory(first)

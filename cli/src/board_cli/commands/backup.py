@@ -46,13 +46,12 @@ class _MissingUploads:
 def run(arguments: argparse.Namespace) -> int:
     layout = deployment().layout(arguments.data)
     path = arguments.file  # It is None for standard output.
-    is_nightly = getattr(arguments, "nightly", False)
     terminal = Terminal(stderr=path is None)
     began = time.monotonic()
     try:
-        missing = _back_up(layout, path, terminal, is_nightly=is_nightly)
+        missing = _back_up(layout, path, terminal, is_nightly=arguments.nightly)
     except output.NoRoom as error:
-        if not is_nightly:
+        if not arguments.nightly:
             raise
         terminal.say(str(error))
         return NO_ROOM

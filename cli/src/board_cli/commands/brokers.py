@@ -25,7 +25,7 @@ def run(arguments: argparse.Namespace) -> int:
     if state.phase != "ready":
         raise CliError(f"the board is {state.phase}; try again when it is ready")
     terminal = Terminal()
-    cluster = RunningCluster(layout, terminal.say, getattr(arguments, "throttle", None))
+    cluster = RunningCluster(layout, terminal.say, arguments.throttle)
     if arguments.action is not None:
         _change(cluster, arguments)
     _list(cluster, terminal)

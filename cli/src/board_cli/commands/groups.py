@@ -20,11 +20,10 @@ from board_cli.hints import with_data
 
 
 def run(arguments: argparse.Namespace) -> int:
-    options = vars(arguments)  # A program that was written for an earlier release passes only `data`.
     try:
-        if options.get("bootstrap_server") is not None:
+        if arguments.bootstrap_server is not None:
             return groups.run(arguments, partial(groups.connect, arguments), "board")
-        if any(map(options.get, ("watch", "json", "check"))):
+        if arguments.watch or arguments.json or arguments.check:
             return groups.run(arguments, partial(_connect_to_board, arguments), "board")
         _print_board_positions(Request.of(arguments), _board_servers(arguments))
     except CannotAsk as error:
@@ -36,7 +35,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _board_servers(arguments: argparse.Namespace) -> str:
     """Return the addresses of the board's brokers. Raises the monitor's errors, which `--check` turns into exit statuses."""
-    if vars(arguments).get("command_config") is not None:
+    if arguments.command_config is not None:
         raise MonitorError("--command-config needs --bootstrap-server HOST:PORT")
     try:
         layout, _ = require_running(arguments.data)

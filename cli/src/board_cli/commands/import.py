@@ -142,12 +142,11 @@ class _Steps:
 def run(arguments: argparse.Namespace) -> int:
     _check_files(arguments)
     layout, _ = require_running(arguments.data)
-    is_dry_run = getattr(arguments, "dry_run", False)
     terminal = Terminal()
     began = time.monotonic()
     try:
         with closing(Board.of(layout)) as board, terminal.progress() as progress, _work_directory(layout) as work:
-            steps = _Steps(layout, work, progress, terminal, is_dry_run, getattr(arguments, "charset", None))
+            steps = _Steps(layout, work, progress, terminal, arguments.dry_run, arguments.charset)
             if arguments.board is None:
                 (export,) = _archives(arguments.files, work)
                 parts = steps.create_boards(export)
@@ -158,7 +157,7 @@ def run(arguments: argparse.Namespace) -> int:
             if any(exports.has_unchecked_addresses(file) for part in parts for file in part.files):
                 terminal.say(UNCHECKED_ADDRESSES)
             steps.import_all(parts, linked_board_ids)
-            if is_dry_run:
+            if arguments.dry_run:
                 terminal.say("this was a dry run: nothing was written")
                 return 0
             task = progress.add_task("waiting for the lists and the search", total=None)
@@ -177,13 +176,13 @@ def _check_files(arguments: argparse.Namespace) -> None:
             raise CliError(f"there is no file {path}; in a container, mount it, or pipe it to the file name -")
         if path.is_dir() and not (path / exports.BOARDS).is_file():
             raise CliError(f"{path} is a directory without an export's {exports.BOARDS}; name the mbox or JSON Lines files in it")
-    if arguments.board is None and (len(arguments.files) > 1 or getattr(arguments, "source", None)):
+    if arguments.board is None and (len(arguments.files) > 1 or arguments.source):
         raise CliError("--board NAME is needed with --from or with several files; only one whole export needs none")
 
 
 def _named_part(steps: _Steps, board: Board, arguments: argparse.Namespace) -> _Part:
     board_id = _board_id(board, arguments.board)
-    source = getattr(arguments, "source", None) or arguments.board
+    source = arguments.source or arguments.board
     files = [steps.unpack(path, source) for path in _archives(arguments.files, steps.work)]
     return _Part(arguments.board, board_id, files)
 

@@ -86,7 +86,7 @@ def run(arguments: argparse.Namespace) -> int:
     terminal = Terminal()
     metrics = Metrics()
     stop, hurry = threading.Event(), threading.Event()  # `stop` ends the requests; `hurry` also ends the delay measurements.
-    if getattr(arguments, "no_wait", False):  # A released program may call this without the option.
+    if arguments.no_wait:
         hurry.set()
 
     def end_now(number: int, frame: object) -> None:

@@ -15,5 +15,4 @@ def run(arguments: argparse.Namespace) -> int:
     sources = service.directory / "src"
     # Django ignores an app without a directory of migrations unless it is named. Web has several apps, none named like it.
     labels = [service.package] if (sources / service.package / "models.py").exists() else []
-    words = getattr(arguments, "words", [])  # A program for an earlier release passes none.
-    return manage_without_board(service, ["makemigrations", *labels, *words])
+    return manage_without_board(service, ["makemigrations", *labels, *arguments.words])

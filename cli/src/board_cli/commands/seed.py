@@ -50,7 +50,7 @@ OWNERS = {"articles": "article", "comments": "comment", "views": "web"}  # The s
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     posts = SMALL_POSTS if arguments.small else POSTS
-    if getattr(arguments, "posts", None) is not None:  # Released programs pass no `posts`.
+    if arguments.posts is not None:
         posts = arguments.posts
         require_disk_space(layout, posts)
     terminal = Terminal()

@@ -10,7 +10,7 @@ from board_cli.terminal import Terminal
 
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
-    if getattr(arguments, "remove_second_factor", False) or getattr(arguments, "backups", None):  # Earlier programs pass neither.
+    if arguments.remove_second_factor or arguments.backups:
         Terminal().say(manage(layout, "staff", f"--second-factor={arguments.backups or 'remove'}", "--", arguments.name).strip())
     elif arguments.revoke:
         revoke_staff(layout, arguments.name)

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from board_cli.clients.accounts_service import setup_link
-from board_cli.deployment import address, broker_count, kafka_clients, lock, membership, memory, uploads_record
+from board_cli.deployment import address, broker_count, kafka_clients, lock, memory, uploads_record
 from board_cli.deployment.board_config import KAFKA_CONFIG, VALKEY_MAXMEMORY
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.ports import HOST
@@ -51,20 +51,17 @@ def run(arguments: argparse.Namespace) -> int:
         raise CliError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
     servers, config = _cluster()
     public_url = address.chosen(arguments.data, arguments.port_base)
-    stored_brokers = membership.stored(arguments.data)  # None, unless `./board brokers` has added or removed a broker.
-    brokers = arguments.brokers if stored_brokers is None else stored_brokers.initial_count
-    layout = Layout(arguments.data, arguments.port_base, servers, brokers, valkey_maxmemory(), public_url, config)
+    layout = Layout(arguments.data, arguments.port_base, servers, public_url=public_url, kafka_config=config)
+    layout = replace(layout, valkey_maxmemory=valkey_maxmemory())
     # TLS and passwords: --secure or BOARD_SECURE decides, else the stored choice, else they are on for a new public board.
     requested = choice.wished(arguments.secure)  # None if neither the option nor the variable is given.
     is_new = not os.path.exists(layout.data / CLUSTER_FILE)
     key_directory = layout.paths.public_key_file.parent
     is_secure = choice.decide(key_directory, requested, is_new_and_public=is_new and bool(layout.public_url))
-    low_memory = getattr(arguments, "low_memory", None)  # A program for an earlier release passes no such argument.
-    layout = replace(layout, secure=is_secure, low_memory=memory.is_low(low_memory))
+    layout = replace(layout, secure=is_secure, low_memory=memory.is_low(arguments.low_memory))
     terminal = Terminal()
-    if isinstance(brokers, broker_count.Default):
-        layout = replace(layout, brokers=broker_count.choose(layout, terminal.say))
-    reloads = getattr(arguments, "reload", False)
+    layout = replace(layout, brokers=broker_count.choose(layout, arguments.brokers, terminal.say))
+    reloads = arguments.reload
     if reloads:
         _prepare_reloading(layout)
     if arguments.detach:

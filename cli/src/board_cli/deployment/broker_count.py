@@ -9,19 +9,19 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 
 from board_cli.deployment.layout import Layout
-from board_cli.deployment.membership import BROKERS
+from board_cli.deployment.membership import BROKERS, stored
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 
 SINGLE_FILE = "single-broker"  # Exists in the data directory of a board that began with one broker.
 
 
-class Default(int):
-    """The value of `--brokers` when it is not given. It is a number, because released programs read it from the parser."""
-
-
-def choose(layout: Layout, say: Callable[[str], None]) -> int:
-    """Return the number for a start without `--brokers`."""
+def choose(layout: Layout, requested: int | None, say: Callable[[str], None]) -> int:
+    """Return the number for a start. `requested` is the value of `--brokers`, or None without that option."""
+    if (membership := stored(layout.data)) is not None:  # `./board brokers` has added or removed a broker.
+        return membership.initial_count
+    if requested is not None:
+        return requested
     for count in (1, BROKERS):
         if os.path.isdir(Layout(layout.data, brokers=count).broker_directory(1)):
             return count
