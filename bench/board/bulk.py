@@ -81,7 +81,7 @@ def fill_log(board: PostgresqlBoard, log: Callable[[str], None]) -> None:
         service, layout = SERVICES[name], board.layout
         environment = layout.service_env(service) | {"DATABASE_URL": f"{board.server}/{name}"}
         command = layout.manage("shell", "--no-imports", "--command", REPUBLISH)
-        subprocess.run(command, cwd=layout.service_directory(service), env=environment, check=True)
+        subprocess.run(command, cwd=service.directory, env=environment, check=True)
 
 
 def _copy_rows(connection: psycopg.Connection, table: str, changes: Mapping[str, str], shifts_ms: Sequence[int]) -> int:

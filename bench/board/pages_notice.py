@@ -57,7 +57,7 @@ def _fill(board: EmbeddedBoard) -> None:
         program = f"from django.utils.timezone import now\nids = range(1, {MEMBERS} + 1)\n{script}"
         service, layout = SERVICES[name], board.layout
         command = layout.manage("shell", "--no-imports", "--command", program)
-        subprocess.run(command, cwd=layout.service_directory(service), env=layout.service_env(service), check=True)
+        subprocess.run(command, cwd=service.directory, env=layout.service_env(service), check=True)
 
 
 def _count(board: EmbeddedBoard, cause: str) -> int:

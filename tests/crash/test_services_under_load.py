@@ -123,7 +123,7 @@ def test_projections_can_be_rebuilt_under_load(board: EmbeddedBoard) -> None:
         for service in [service for service in SERVICES.values() if service.group]:
             done = subprocess.run(
                 board.layout.manage("rebuild"),
-                cwd=board.layout.service_directory(service),
+                cwd=service.directory,
                 env=board.layout.service_env(service),
                 capture_output=True,
                 text=True,

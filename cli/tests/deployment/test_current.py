@@ -28,23 +28,15 @@ def test_container_gets_the_advice_of_its_engine(monkeypatch, variables, command
     with pytest.raises(CliError, match=refusal):
         deployment().require_offered("down")
 
-    # The released functions give the same answers.
-    assert containers.is_inside()
-    assert containers.piped_command("backup - > FILE") == command
-    with pytest.raises(CliError, match=refusal):
-        containers.require_offered("down")
-
 
 def test_without_a_variable_the_board_is_local(tmp_path):
     layout = deployment().layout(tmp_path)
     assert deployment().key_directories(layout) == (tmp_path / "keys", tmp_path / "keys")
-    assert not containers.is_inside()
-    assert containers.piped_command("backup - > FILE") == COMPOSE_BACKUP
 
 
 def test_only_the_deployments_ask_where_they_run():
     source = Path(board_cli.__file__).parent
-    question = re.compile(r"is_inside\(|helm_release\(|environ\S*MARK\b|isinstance\(deployment\(")
+    question = re.compile(r"helm_release\(|environ\S*MARK\b|isinstance\(deployment\(")
     asking = {path.relative_to(source).parts[0] for path in source.rglob("*.py") if question.search(path.read_text("utf-8"))}
-    # The chart's own jobs need the name of their release, and `_retired.py` defines `is_inside` for released programs.
-    assert asking == {"deployment", "kubernetes", "_retired.py"}
+    # The chart's own jobs need the name of their release.
+    assert asking == {"deployment", "kubernetes"}

@@ -20,7 +20,7 @@ def manage(layout: Layout, command: str, *arguments: str) -> str:
     try:
         done = subprocess.run(
             layout.manage(command, *arguments),
-            cwd=layout.service_directory(service),
+            cwd=service.directory,
             env=layout.service_env(service),
             capture_output=True,
             text=True,

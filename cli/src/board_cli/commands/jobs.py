@@ -20,11 +20,11 @@ def run(arguments: argparse.Namespace) -> int:
         if not service.jobs:
             continue
         command = layout.manage("jobs", "--now")
-        directory, env = layout.service_directory(service), layout.service_env(service)
+        env = layout.service_env(service)
         try:
             with working(f"sending the jobs of {service.name}"):
                 done = subprocess.run(
-                    command, cwd=directory, env=env, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
+                    command, cwd=service.directory, env=env, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
                 )
         except subprocess.TimeoutExpired as error:
             raise CliError(f"{service.name}: no broker took the jobs within {TIMEOUT_SECONDS:.0f} s") from error

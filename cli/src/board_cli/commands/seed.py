@@ -126,7 +126,7 @@ def _import_together(layout: Layout, records: dict[str, list[dict[str, Any]]]) -
                 lines.seek(0)
                 process = subprocess.Popen(
                     layout.manage(f"import_{noun}"),
-                    cwd=layout.service_directory(service),
+                    cwd=service.directory,
                     env=layout.service_env(service),
                     stdin=lines,
                     stdout=output,

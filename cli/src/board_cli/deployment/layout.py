@@ -13,7 +13,6 @@ A "drill" is a failure experiment. `service.keys` is true only for web, which se
 import os
 import sys
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from board_cli.deployment import environments
 from board_cli.deployment.board_config import BoardConfig
@@ -48,23 +47,16 @@ class Layout(BoardConfig):
         env = dict(os.environ)
         return ProcessSpec("drill", (*command, *options), self.data, env, stage=0, port=0, descriptors=(lock_descriptor,))
 
-    def python_env(self) -> dict[str, str]:
-        """The part of the services' environment that Python and the C library read when a process starts."""
-        return environments.python_variables()
-
     def service_env(self, service: Service) -> dict[str, str]:
         """The environment of a service's processes: the same variables as in docker-compose.yml, and the control port's."""
-        return environments.defaults(self) | self.python_env() | environments.service_variables(self, service)
-
-    def service_directory(self, service: Service) -> Path:
-        return service.directory
+        return environments.defaults(self) | environments.python_variables() | environments.service_variables(self, service)
 
     def manage(self, *arguments: str) -> tuple[str, ...]:
         return (sys.executable, "manage.py", *arguments)
 
     def manage_process(self, service: Service, name: str, *arguments: str, stage: int = 0, port: int = 0) -> ProcessSpec:
         """Describe a process that runs the service's manage.py. With a port, it is ready when /readyz responds there."""
-        directory, env = self.service_directory(service), self.service_env(service)
+        directory, env = service.directory, self.service_env(service)
         url = f"http://{HOST}:{port}/readyz" if port else None
         own_modules = WEB_MODULES if service.keys else ()
         shares = ("--settings", f"{service.package}.settings", *own_modules)

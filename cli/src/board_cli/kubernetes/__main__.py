@@ -30,8 +30,8 @@ def setup(layout: Layout, options: argparse.Namespace) -> None:
         if service.database:
             say(f"migrating {service.name}")
             # There is no timeout, because migrating a large table can take very long.
-            command, directory = layout.manage("migrate", "--no-input"), layout.service_directory(service)
-            if subprocess.run(command, cwd=directory, env=layout.service_env(service), check=False).returncode != 0:
+            command = layout.manage("migrate", "--no-input")
+            if subprocess.run(command, cwd=service.directory, env=layout.service_env(service), check=False).returncode != 0:
                 raise CliError(f"the database of {service.name} was not migrated; the cause is above")
     if options.brokers:
         brokers.wait_until_alive(layout, BROKERS)  # Three brokers are enough for the topics' replicas, even if more will come.
@@ -68,7 +68,7 @@ def _check_external_valkey(layout: Layout) -> None:
     env = layout.service_env(service)
     if env["VALKEY_URL"].endswith(f"@{helm_release()}-valkey:6379/0"):
         return
-    if subprocess.run(layout.manage("check_valkey"), cwd=layout.service_directory(service), env=env, check=False).returncode != 0:
+    if subprocess.run(layout.manage("check_valkey"), cwd=service.directory, env=env, check=False).returncode != 0:
         raise CliError("the external Valkey does not have what the board needs; the cause is above")
 
 

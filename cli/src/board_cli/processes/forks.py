@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from typing import IO
 
+from board_cli.deployment.environments import python_variables
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.preloaded import MODULES
 from board_cli.deployment.process_spec import ProcessSpec
@@ -150,7 +151,7 @@ class Forks:
     def _ensure_main_server(self) -> ForkServer:
         if self._main_server is None or self.pid is None:
             self._end_main_server()
-            template = ProcessSpec("fork server", (), self._layout.data, self._layout.python_env(), stage=0, port=0)
+            template = ProcessSpec("fork server", (), self._layout.data, python_variables(), stage=0, port=0)
             is_traced = template.env.get("OTEL_EXPORTER_OTLP_ENDPOINT") or template.env.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
             self._main_server = self._start(template, *self._modules, *(TRACING_MODULES if is_traced else ()))
         return self._main_server

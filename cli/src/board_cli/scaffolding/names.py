@@ -22,7 +22,7 @@ RESERVED = {
     "PostgreSQL": "current-role current-user none public session-user template0 template1",
     "Kafka's users and groups": "admin my-group",
     "the variable DATABASE_URL": "database",
-    "the test runner": "demo manage unit",
+    "the test runner": "manage unit",
 }
 RESERVED_PREFIXES = ("board-", "broker-", "pg-", "servicekit-", "tinykraft-")
 RESERVED_SUFFIXES = ("-database", "-jobs", "-keys", "-migrate", "-worker")

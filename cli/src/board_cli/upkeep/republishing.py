@@ -114,7 +114,7 @@ def _in_process(
     with tempfile.TemporaryFile() as errors:
         with subprocess.Popen(
             layout.manage(*arguments),
-            cwd=layout.service_directory(service),
+            cwd=service.directory,
             env=layout.service_env(service),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,

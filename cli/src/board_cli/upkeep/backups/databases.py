@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import IO
 
 from board_cli.deployment.current import deployment
+from board_cli.deployment.environments import python_variables
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.errors import CliError
@@ -116,7 +117,7 @@ def started(layout: Layout, service: Service, *arguments: str, env: dict[str, st
     with tempfile.TemporaryFile() as errors:
         process = subprocess.Popen(
             layout.manage(*arguments),
-            cwd=layout.service_directory(service),
+            cwd=service.directory,
             env=layout.service_env(service) | (env or {}),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -137,7 +138,7 @@ def readers(layout: Layout, services: Iterable[Service]) -> Iterator[list[Databa
     """Run each service's `manage.py dump_rows` during the block. They are forked where the platform allows it."""
     shared_modules = SQLITE_READER_MODULES if deployment().has_database_files else READER_MODULES
     command = (sys.executable, *fork_server.PROGRAM, *shared_modules)
-    spec = ProcessSpec("fork server", command, Path("/"), layout.python_env(), stage=0, port=0)
+    spec = ProcessSpec("fork server", command, Path("/"), python_variables(), stage=0, port=0)
     with ExitStack() as stack:
         if can_adopt():
             # If the server fails, its output is not needed: the reader then starts as a new program, and reports the cause.
@@ -153,8 +154,7 @@ def readers(layout: Layout, services: Iterable[Service]) -> Iterator[list[Databa
 
 @contextmanager
 def _forked_reader(layout: Layout, service: Service, server: ForkServer) -> Iterator[Database]:
-    directory, env = layout.service_directory(service), layout.service_env(service)
-    spec = ProcessSpec(service.name, layout.manage("dump_rows"), directory, env, stage=0, port=0)
+    spec = ProcessSpec(service.name, layout.manage("dump_rows"), service.directory, layout.service_env(service), stage=0, port=0)
     with ExitStack() as stack:
         (its_input, orders), (responses, its_output) = _pipe(stack), _pipe(stack)
         errors = stack.enter_context(tempfile.TemporaryFile())
