@@ -102,9 +102,6 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
     record.note(replace(history, is_needed=True))
     purge = Purge(layout, terminal, is_selective=is_job and not history.is_needed)
     purge.run()
-    from board_cli.upkeep.purging import task  # noqa: PLC0415 - Celery's libraries would take memory during the whole purge
-
-    task.drop_waiting_tasks(layout)  # An older release may have queued some.
     record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))  # True after deletions during this purge.
     terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")
     for line in purge.remains:  # The places that a purge cannot erase.
