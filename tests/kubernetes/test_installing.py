@@ -25,8 +25,7 @@ from waiting import wait_until
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
 SMALL = "--set=services.web.replicas=1"
 NEW_TAG = "test-upgrade"
-# The commit of the release 0.12.0.
-RELEASED = "0c6841d5"
+OLDER_RELEASE = "0c6841d5"  # The commit of 0.12.0.
 
 
 @pytest.fixture(scope="module")
@@ -100,20 +99,22 @@ def test_the_same_values_change_nothing_and_a_new_image_keeps_the_secrets(releas
 
 
 @needs_clone
-def test_a_release_of_the_previous_chart_is_upgraded_and_follows_new_passwords(release: Release, tmp_path: Path) -> None:
-    # Install the chart as it was in the previous release.
-    export(f"{RELEASED}:{CHART.relative_to(ROOT)}", tmp_path)
+def test_an_older_chart_stops_for_its_upgrade_and_follows_new_passwords(release: Release, tmp_path: Path) -> None:
+    export(f"{OLDER_RELEASE}:{CHART.relative_to(ROOT)}", tmp_path)
     release.helm("install", "board", tmp_path, "--wait", SMALL)
-    first_secrets, first_web = generated_secrets(release), release.pods("web")
+    release.inside("board", "seed", "--small")
+    first_secrets = generated_secrets(release)
 
-    # This keeps the tag `latest`, and lacks the values that the previous chart did not have.
-    release.upgrade()
-    assert generated_secrets(release) == first_secrets and release.pods("web") != first_web
+    # These are the steps of docs/kubernetes.md.
+    of_board = "--selector=app.kubernetes.io/instance=board"
+    release.kubectl("delete", "deployment,statefulset,cronjob", of_board, "--cascade=foreground", TIMEOUT)
+    assert not running_pods(release)
+    with_helm(release)
+    assert generated_secrets(release) == first_secrets
+    assert "compared 30 articles" in release.inside("board", "verify")
     assert "the board works" in release.helm("test", "board", "--logs")
 
-    # Recreate Valkey's pod from the new chart, then change all passwords. Both stores must follow without a restart.
-    release.kubectl("delete", "pod", "board-valkey-0")
-    release.wait_until_ready("valkey", 1)
+    # Change all passwords. Both stores must follow without a restart.
     stores = release.get("pods", "board-valkey-0", "board-postgresql-0")["items"]
     changed = {user: base64.b64encode(secrets.token_hex(16).encode()).decode() for user in first_secrets[1]}
     release.kubectl("patch", "secret", "board-passwords", "--patch", json.dumps({"data": changed}))

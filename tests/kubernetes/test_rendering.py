@@ -112,8 +112,6 @@ def test_pod_annotations_reach_all_pods_but_those_of_postgresql_and_valkey() -> 
 def test_the_service_account_reaches_all_pods_but_those_that_may_run_before_it_exists() -> None:
     found = pods("--set=serviceAccount.name=cloud")
     assert {name for name, pod in found.items() if pod.get("serviceAccountName") != "cloud"} == {"before-upgrade", "secrets"}
-    # A release of an earlier chart that is upgraded with --reuse-values lacks the whole value.
-    assert "serviceAccountName" not in pods("--set=serviceAccount=null")["web"]
 
 
 def test_an_autoscaler_owns_the_number_of_replicas() -> None:

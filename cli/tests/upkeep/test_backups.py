@@ -279,15 +279,6 @@ def test_backup_waits_for_a_purge_and_then_holds_its_lock(data: Path, reader: Mo
     assert read((data.parent / "file").read_bytes()) == {"databases/article.jsonl": b"locked"}
 
 
-def test_backup_does_not_wait_for_an_older_supervisor_that_has_started_it(data: Path, reader: Mock, monkeypatch: Any) -> None:
-    supervisor = lock.take(Record(data).lock_file)
-    monkeypatch.setattr(os, "getppid", os.getpid)
-    monkeypatch.setattr(purge_lock, "WAIT_MINUTES", 0)
-    assert main(["backup", str(data.parent / "file"), "--data", str(data)]) == 0
-    assert Record(data).is_running()
-    supervisor.release()
-
-
 def test_a_board_without_room_for_the_lock_can_be_backed_up(data: Path, reader: Mock, capsys: Any, monkeypatch: Any) -> None:
     monkeypatch.setattr(lock, "take", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
     assert main(["backup", str(data.parent / "file"), "--data", str(data)]) == 0

@@ -91,8 +91,6 @@ def _call(layout: Layout, method: str, path: str, body: str | None = None) -> di
             fields: dict[str, str] = json.load(response)
     except (OSError, ValueError, http.client.HTTPException) as error:
         raise CliError(f"the supervisor does not respond ({error}); see {PROGRAM} status") from error
-    if response.status == HTTPStatus.NOT_FOUND:
-        raise CliError(f"an earlier release has started this board; run {PROGRAM} down, and start it again")
     if response.status != HTTPStatus.OK:
         raise CliError(fields["title"])
     return fields

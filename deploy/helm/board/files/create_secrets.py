@@ -1,7 +1,6 @@
 """Creates the Secrets with the keys and the passwords, and adds the passwords that are missing. It never replaces a value.
 
 The arguments are JSON: the metadata of the Secrets by kind (`keys`, `passwords`), and the list of users who need a password.
-It is part of the chart instead of the image, so that it also works with the image of an earlier release.
 """
 
 import base64

@@ -45,8 +45,7 @@ Arguments: root, and a dictionary that may have the `metricsPort`, and `usesSecr
 {{- define "board.pod" -}}
 {{- $ := first . -}}
 automountServiceAccountToken: false
-{{- /* After `helm upgrade --reuse-values` a release may lack this value. */}}
-{{- with ($.Values.serviceAccount).name }}
+{{- with $.Values.serviceAccount.name }}
 serviceAccountName: {{ quote . }}
 {{- end }}
 {{- /* Service links would add variables that begin with BOARD_ or KAFKA_, depending on the names in the namespace. */}}

@@ -4,13 +4,11 @@ The lock is a file of the data directory, which the containers of Compose and th
 it takes any lock of a database, and the supervisor holds none for its nightly backup, so there can be no deadlock.
 """
 
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from board_cli.deployment import lock
-from board_cli.deployment.current import deployment
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -25,11 +23,9 @@ WAITING = "waiting for a purge or another backup to end"
 @contextmanager
 def held(data: Path) -> Iterator[None]:
     """Hold the purge's lock during the block. Raises CliError if it does not become free within WAIT_MINUTES."""
-    record = Record(data)
     taken = None
     try:
-        if not _is_held_by_parent(record):
-            taken = _wait_and_take(record)
+        taken = _wait_and_take(Record(data))
     except OSError as error:
         # A board whose disk is full needs a backup most of all, and the archive is consistent without the lock.
         Terminal(stderr=True).say(f"warning: continuing without the purge's lock, which cannot be written: {error}")
@@ -38,11 +34,6 @@ def held(data: Path) -> Iterator[None]:
     finally:
         if taken is not None:
             taken.release()
-
-
-def _is_held_by_parent(record: Record) -> bool:
-    """A supervisor of 1.0.0 takes the lock for its nightly backup, and may still be running after an upgrade of the files."""
-    return deployment().has_supervisor and lock.holder(record.lock_file) == os.getppid()
 
 
 def _wait_and_take(record: Record) -> lock.Lock:
