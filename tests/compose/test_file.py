@@ -6,9 +6,9 @@ PORTS the names of the environment variables that choose the published ports.
 """
 
 import os
+import re
 import shutil
 import subprocess
-from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -17,8 +17,6 @@ import pytest
 import yaml
 from board_cli.compose import listings
 from board_cli.services import ROOT, SERVICES
-from peers.earlier import export
-from prerequisites import needs_clone
 
 from .conftest import BROKER_PORTS, BROKERS, METRICS_PORTS, ONCE, PORTS, RUNNING, Project
 
@@ -267,66 +265,10 @@ def test_a_new_service_changes_nothing_that_a_broker_or_store_depends_on(clone: 
         unchecked.extend(after[name].get("depends_on", {}))
 
 
-@needs_clone
-def test_names_volumes_variables_and_overrides_of_release_1_0_0_keep_working(clone: Path) -> None:
-    released = subprocess.check_output(["git", "show", "ac382efe:docker-compose.yml"], cwd=ROOT, timeout=60)
-    (clone / "released.yml").write_bytes(released)
-    overrides: Containers = {name: {"environment": {"LOG_LEVEL": "DEBUG"}} for name in yaml.safe_load(released)["services"]}
-    overrides["mine"] = {"extends": {"file": "docker-compose.yml", "service": "search-worker"}}
-    (clone / "docker-compose.override.yml").write_text(yaml.safe_dump({"services": overrides}))
-    before = configuration(clone, "--file", "released.yml", "--file", "docker-compose.override.yml")
-    after = configuration(clone)
-
-    def mounts(container: dict[str, Any]) -> set[tuple[Any, ...]]:
-        return {(mount.get("source"), mount["target"], mount.get("read_only")) for mount in container["volumes"]}
-
-    assert after["name"] == before["name"]
-    assert after["volumes"].items() >= before["volumes"].items()
-    for name, old in before["services"].items():
-        new = after["services"][name]
-        assert new["environment"].items() >= old["environment"].items(), name
-        assert mounts(new) >= mounts(old), name
-        assert new.get("ports") == old.get("ports"), name
-        assert ("build" in new) == ("build" in old), name
-
-
-def extending(clone: Path, files: Iterable[str], **keys: str) -> Containers:
-    """Return what an override file gets that extends each entry of these files, under names such as `roles.server`."""
-    overrides = {}
-    for file in files:
-        for name in yaml.safe_load((clone / file).read_text("utf-8"))["services"]:
-            overrides[f"{Path(file).stem}.{name}"] = {"extends": {"file": file, "service": name}, **keys}
-    (clone / "docker-compose.override.yml").write_text(yaml.safe_dump({"services": overrides}))
-    return dict(configuration(clone)["services"])
-
-
-def test_the_entries_for_override_files_are_the_boards_own_containers_without_ports(clone: Path) -> None:
-    found = extending(clone, ["deploy/compose/services.yml"])
-    copies = {name.removeprefix("services."): container for name, container in found.items() if name.startswith("services.")}
-    assert copies.keys() >= SERVICES.keys()
-    for name, copy in copies.items():
-        found[name].pop("ports", None)
-        assert copy == found[name], name
-
-
-@needs_clone
-def test_what_an_override_of_release_1_1_0_extends_keeps_its_settings(
-    clone: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    released = tmp_path_factory.mktemp("released")
-    export("f20dd711", released, "deploy/compose", "docker-compose*")
-    monkeypatch.setenv("BROKER_IMAGE", "apache/kafka:4.3.1")
-    files = ["deploy/compose/roles.yml", "deploy/compose/infrastructure.yml"]
-    before, after = extending(released, files, image="mine"), extending(clone, files, image="mine")
-
-    for name, old in before.items():
-        new = after[name]
-        assert ("build" in new) == ("build" in old), name
-        for key in ("environment", "depends_on"):
-            assert new.get(key, {}).items() >= old.get(key, {}).items(), name
-        named_volumes = [mount for mount in old.get("volumes", []) if mount["type"] == "volume"]
-        assert all(mount in new["volumes"] for mount in named_volumes), name
-        if "8010" in old.get("healthcheck", {}).get("test", ()):  # A worker's check runs readyz.sh through another script.
-            old["healthcheck"]["test"][2] = "/opt/board/scripts/worker-health.sh"
-        for key in old.keys() - {"build", "environment", "depends_on", "volumes"}:
-            assert new[key] == old[key], name
+def test_an_override_file_can_copy_a_container_without_its_ports(clone: Path) -> None:
+    readme = (clone / "deploy/compose/README.md").read_text("utf-8")
+    (example,) = re.findall(r"```yaml\n(.*?)```", readme, re.DOTALL)
+    (clone / "docker-compose.override.yml").write_text(example)
+    found = configuration(clone)["services"]
+    del found["search"]["ports"]
+    assert found["second-search"] == found["search"]

@@ -164,7 +164,7 @@ def test_the_tool_finds_the_version_and_the_lists_of_this_checkout() -> None:
     assert modules and all('\n__version__ = "999.0.0"\n' in texts[module] for module in modules)
     chart = yaml.safe_load(texts["deploy/helm/board/Chart.yaml"])
     assert chart["version"] == chart["appVersion"] == "999.0.0"
-    for path in ("docker-compose.yml", "deploy/compose/services.yml", "deploy/compose/infrastructure.yml"):
+    for path in ("docker-compose.yml", "deploy/compose/infrastructure.yml"):
         assert set(re.findall(r"}/[\w-]+:([\d.]+)", texts[path])) == {"999.0.0"}
     assert all(f'    "{RELEASES[-1]}",\n    "v999.0.0",\n)' in texts[path] for path in release.RELEASE_LISTS)
 

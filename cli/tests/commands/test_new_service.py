@@ -52,7 +52,7 @@ def test_the_first_free_port_is_taken_until_none_is_left() -> None:
 def lists(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[Path]:
     """Make the command write into `tmp_path`, and return the copies of the files that list the services."""
     places = ((generator, "FILE"), (generator, "SCALE_FILE"), (listings, "VALUES"), (listings, "ALERTS"), (caddyfile, "FILE"))
-    places += ((generator, "DETAILS_FILE"), (generator, "BASE_FILE"), (dev_file, "FILE"))
+    places += ((generator, "BASE_FILE"), (dev_file, "FILE"))
     for module, name in places:
         monkeypatch.setattr(module, name, Path(shutil.copy(getattr(module, name), tmp_path)))
     (tmp_path / "services").mkdir()

@@ -1,7 +1,6 @@
 """Generates what the Compose files say about the services. deploy/compose/README.md has a map of those files.
 
-`renewed` writes the containers and volumes of docker-compose.yml between the markers BEGIN and END. `details` writes the same
-containers, without their ports, as deploy/compose/services.yml, which only users' override files extend (ADR 0155).
+`renewed` writes the containers and volumes of docker-compose.yml between the markers BEGIN and END (ADR 0155).
 In the YAML templates below, a word such as @MOUNTS is a placeholder. `service.keys` is true for the one
 service, web, that has the signing keys and serves the pages.
 """
@@ -19,7 +18,6 @@ from board_cli.services import ROOT, Service
 FILE = ROOT / "docker-compose.yml"
 SCALE_FILE = ROOT / "docker-compose.scale.yml"
 BASE_FILE = ROOT / "deploy/compose/base.yml"
-DETAILS_FILE = ROOT / "deploy/compose/services.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
 END = "  # Above: written by `./board compose`.\n"
 NUMBER = "${BOARD_NUMBER:-}"  # A further board on one machine has this digit in its images' names and before its ports.
@@ -27,27 +25,11 @@ NUMBER = "${BOARD_NUMBER:-}"  # A further board on one machine has this digit in
 DRILLED_SERVICE = "popular"
 _SECRET_HOLDERS = ("authority", "brokers", "valkey", "admin")  # Besides the services, these have a volume of secrets.
 
-_HEADER = """\
-# Written by `./board compose` from the table [tool.board] of each service's pyproject.toml. Do not edit it.
-# These are the services' containers without their ports, for your override file to extend. docker-compose.yml does not use
-# this file, because Compose would read all of it for every container (ADR 0155).
-
-x-conditions:
-  - &healthy { condition: service_healthy }
-  - &started { condition: service_started }
-  - &completed { condition: service_completed_successfully }
-
-x-health: &health { interval: 3s, timeout: 65m, retries: 40, start_period: 60s }
-
-x-roles:
-  - &server { extends: { file: roles.yml, service: server } }
-  - &worker { extends: { file: roles.yml, service: worker } }
-
-services:"""
+_EXTENDS_SERVICE = "extends: { file: deploy/compose/base.yml, service: service }"
 # The lines with which a service's container begins. The anchors `server` and `worker` stand at the top of the Compose file.
 _ROLE_LINES = {
-    "keys": ["extends: { file: @BASE, service: service }", "entrypoint: [sh, -ec]", "command: [/opt/board/scripts/keys.sh]"],
-    "migrate": ["extends: { file: @BASE, service: service }", "command: [migrate, --no-input]"],
+    "keys": [_EXTENDS_SERVICE, "entrypoint: [sh, -ec]", "command: [/opt/board/scripts/keys.sh]"],
+    "migrate": [_EXTENDS_SERVICE, "command: [migrate, --no-input]"],
     "server": ["<<: *server"],
     "worker": ["<<: *worker"],
     "jobs": ["<<: *worker", 'command: [jobs, --health-host, 0.0.0.0, --health-port, "8010"]'],
@@ -78,8 +60,8 @@ SECURING = """
   # Writes the certificates and passwords into a volume for each recipient. Brokers and Valkey are replaced together with this
   # container, so it has no service's code, and knows only the built-in services.
   secrets:
-    extends: { file: @BASE, service: ours }
-    build: { context: @ROOT, target: secrets }
+    extends: { file: deploy/compose/base.yml, service: ours }
+    build: { context: ., target: secrets }
     image: board${BOARD_NUMBER:-}/secrets
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/secrets.sh]
@@ -99,7 +81,7 @@ SECURING = """
 
   # Sets the ACLs, and writes the logins of added services into their volumes.
   acls: &kafka-setup
-    extends: { file: @BASE, service: service }
+    extends: { file: deploy/compose/base.yml, service: service }
     image: board${BOARD_NUMBER:-}/topics
     # Only root can write into a new volume.
     user: root
@@ -117,13 +99,13 @@ TOPICS_ONCE = """
   # Creates the topics, and exits.
   topics:
     <<: *kafka-setup
-    build: { context: @ROOT, target: topics }
+    build: { context: ., target: topics }
     command: [/opt/board/scripts/topics.sh]
     depends_on: { acls: *completed, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 """
 DATABASES_ONCE = """
   databases:
-    extends: { file: @BASE, service: logged }
+    extends: { file: deploy/compose/base.yml, service: logged }
     image: postgres:17
     entrypoint: [sh, -ec]
     command: [sh /run/postgresql/scripts/databases.sh @DATABASES]
@@ -139,7 +121,7 @@ COMMANDS = """
   # Runs the commands of ./board. Its profile keeps `up` from starting it. It has no `depends_on`, because with one, `run` would
   # start a broker that was stopped on purpose, and replace containers when the shell lacks their original ports.
   board:
-    extends: { file: @BASE, service: service }
+    extends: { file: deploy/compose/base.yml, service: service }
     image: board${BOARD_NUMBER:-}/web
     init: true
     profiles: [commands]
@@ -163,7 +145,7 @@ COMMANDS = """
 RESTORING = """
   # Unlike `board`, it may write the keys. It needs databases that nothing has migrated.
   restore:
-    extends: { file: @BASE, service: service }
+    extends: { file: deploy/compose/base.yml, service: service }
     image: board${BOARD_NUMBER:-}/web
     init: true
     profiles: [commands]
@@ -179,7 +161,7 @@ RESTORING = """
 
   # Sends restored data to Kafka. `up --wait` fails if a container exits that nothing depends on, so the jobs depend on this one.
   republish:
-    extends: { file: @BASE, service: service }
+    extends: { file: deploy/compose/base.yml, service: service }
     image: board${BOARD_NUMBER:-}/web
     init: true
     entrypoint: [sh, -ec]
@@ -197,7 +179,7 @@ RESTORING = """
 PURGING = """
   # Periodically erases deleted data from all files.
   purge:
-    extends: { file: @BASE, service: service }
+    extends: { file: deploy/compose/base.yml, service: service }
     image: board${BOARD_NUMBER:-}/web
     init: true
     restart: unless-stopped
@@ -216,7 +198,7 @@ PURGING = """
 DRILLING = """
   # Runs the drills (failure experiments) that the pages start. Where drills are off, it only sleeps.
   drills:
-    extends: { file: @BASE, service: service }
+    extends: { file: deploy/compose/base.yml, service: service }
     image: board${BOARD_NUMBER:-}/web
     init: true
     restart: unless-stopped
@@ -269,7 +251,6 @@ def renewed(text: str, services: Iterable[Service]) -> str:
             if _container_name(service, role) not in written_by_hand:
                 containers += _container(service, role) + _ports(service, role)
     containers += _supporting_containers(services)
-    containers = _with_paths(containers, root=".", base="deploy/compose/base.yml")
     volumes = [f"  {service.name}-password:\n" for service in services if service.database]
     volumes += [f"  {holder}-secrets:\n" for holder in _SECRET_HOLDERS]
     volumes += [f"  {service.name}-client:\n" for service in services]
@@ -295,19 +276,6 @@ def _ports(service: Service, role: str) -> str:
         return ""
     port = f"${{{service.variable}_PORT:-{NUMBER}{8000 + service.port}}}"
     return f'    ports: ["{_address(service)}:{port}:8000"]\n'
-
-
-def details(services: Iterable[Service]) -> str:
-    """Return the text of deploy/compose/services.yml."""
-    services = list(services)
-    containers = "".join(_container(service, role) for service in services for role in _roles(service))
-    containers += _supporting_containers(services)
-    return _HEADER + _with_paths(containers, root="../..", base="base.yml")
-
-
-def _with_paths(containers: str, root: str, base: str) -> str:
-    """Fill in the paths of the checkout and of base.yml, which are relative to the file that has the containers."""
-    return containers.replace("@ROOT", root).replace("@BASE", base)
 
 
 def _supporting_containers(services: list[Service]) -> str:
@@ -357,7 +325,7 @@ def _container(service: Service, role: str) -> str:
     if role == _roles(service)[0]:
         # Compose runs the image by its plain name, and the Helm chart by this further tag.
         tags = f'tags: ["{image}:{__version__}"]'
-        lines.append(f"build: {{ context: @ROOT, target: service, args: {{ MEMBER: {service.name} }}, {tags} }}")
+        lines.append(f"build: {{ context: ., target: service, args: {{ MEMBER: {service.name} }}, {tags} }}")
     if has_parent(service, role):
         lines.append("entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]")
     lines += _environment(service, role).splitlines()

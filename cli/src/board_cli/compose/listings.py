@@ -39,7 +39,6 @@ def renewed(services: Sequence[Service]) -> dict[Path, str]:
     if "&server" not in compose_text:  # The generated containers refer to this anchor.
         raise CliError(f"{generator.FILE.name} is that of an earlier release; take this release's, as docs/upgrading.md says")
     texts = {generator.FILE: generator.renewed(compose_text, services)}
-    texts[generator.DETAILS_FILE] = generator.details(services)
     head, _, tail = _around(generator.BASE_FILE, ADDRESSES)
     texts[generator.BASE_FILE] = head + _addresses(services) + tail
     texts[generator.SCALE_FILE] = generator.scale_override(services)
