@@ -111,12 +111,8 @@ COPY --from=record-loop /compiled/opt/venv /opt/venv
 RUN python3 -c 'from tinykraft.log.walk_loader import FORM, IS_COMPILED; assert IS_COMPILED, FORM'
 COPY --from=scripts /opt/board /opt/board
 
-# An override file may give the container `topics` and the brokers one image, so this one can also be a broker and run its tools.
+# The containers `acls` and `topics` run this image.
 FROM code AS topics
-COPY --from=broker /etc/kafka /etc/kafka
-COPY --from=broker /opt/kafka /opt/kafka
-RUN ln -sf bash /bin/sh && install -d -o board /app /var/lib/kafka/data && \
-    for tool in /opt/kafka/bin/*; do ln -s "$tool" "/usr/bin/$(basename "$tool" .sh)"; done
 USER board
 
 FROM code AS service

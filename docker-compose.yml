@@ -480,7 +480,8 @@ services:
   topics:
     <<: *kafka-setup
     build: { context: ., target: topics }
-    command: [/opt/board/scripts/topics.sh]
+    entrypoint: [python3, -m, board_cli.compose.topics]
+    command: []
     depends_on: { acls: *completed, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 
   databases:

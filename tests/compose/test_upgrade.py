@@ -7,14 +7,11 @@ returns the JSON of a successful call. read-view is the service that builds a "p
 """
 
 import re
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import yaml
-from board_cli.services import ROOT
 from expected_outages import expect_drill
 from peers.earlier import export
 from prerequisites import needs_clone
@@ -87,26 +84,3 @@ def check_broker_kill_under_load(project: Project) -> None:
     project.run("up", "--wait", "--no-deps", "broker-2")
     output = project.board("verify")
     assert re.search(r" [1-9]\d* promises of the ledger", output) and "no difference" in output
-
-
-def test_override_that_renames_the_images_of_release_1_0_0_starts_a_secured_board(engine: None, tmp_path: Path) -> None:
-    """In that release, `topics` shared its image with the brokers, and `acls` with `secrets`."""
-    project = Project(root=clone_as_on_windows(tmp_path, mode=0o644))
-    released = subprocess.check_output(["git", "show", "ac382efe:docker-compose.yml"], cwd=ROOT, timeout=60)
-    containers = yaml.safe_load(released)["services"]
-    renamed = {name: {"image": container["image"].replace("board/", "renamed/")} for name, container in containers.items()}
-    (project.root / "docker-compose.override.yml").write_text(yaml.safe_dump({"services": renamed}))
-    (project.root / ".env").write_text("BOARD_SECURE=on\n")
-
-    def compose(arguments: str) -> str:
-        done = project.paste([f"docker compose {arguments}"])
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
-
-    try:
-        compose("up --build --wait")
-        project.addresses().post("새 글")
-        assert "no difference" in compose("run --rm board verify")
-        assert "User:article" in compose("run --rm kafka kafka-acls.sh --bootstrap-server broker-1:19092 --list")
-    finally:
-        project.run("down", "--volumes", "--timeout", "15")

@@ -1,10 +1,6 @@
 #!/bin/sh
 # Gives added services their logins, and all services their ACLs. Then adds partitions, if that is asked for.
 set -e
-# An override file may give this container the image of `secrets`, which has no services. Then `topics` does the work.
-if ! command -v board >/dev/null; then
-    exit 0
-fi
 if [ -d /clients ]; then
     python3 -m board_cli.compose.logins
 fi

@@ -100,7 +100,8 @@ TOPICS_ONCE = """
   topics:
     <<: *kafka-setup
     build: { context: ., target: topics }
-    command: [/opt/board/scripts/topics.sh]
+    entrypoint: [python3, -m, board_cli.compose.topics]
+    command: []
     depends_on: { acls: *completed, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 """
 DATABASES_ONCE = """
