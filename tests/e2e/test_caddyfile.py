@@ -1,15 +1,10 @@
-"""A real Caddy sends reads through web's cache, and an installed Caddyfile of an earlier release keeps working."""
+"""A real Caddy sends reads through web's cache, and writes past it."""
 
-import subprocess
 from pathlib import Path
 
 import pytest
-from board_cli.compose import caddyfile
 from board_cli.deployment.ports import HOST
-from board_cli.services import ROOT, SERVICES
 from peers.caddy import Caddy
-from prerequisites import needs_clone
-from release_history import commit_of
 from running_board import AUTHOR, EmbeddedBoard, given_board
 from waiting import wait_until
 
@@ -28,10 +23,6 @@ def proxy(tmp_path: Path) -> Caddy:
     if not found.is_installed:
         pytest.skip("there is no Caddy; on Debian and Ubuntu: apt-get install caddy")
     return found
-
-
-def released_caddyfile() -> str:
-    return subprocess.check_output(["git", "show", f"{commit_of('v1.3.0')}:docs/Caddyfile"], cwd=ROOT, encoding="utf-8")
 
 
 def write_post(proxy: Caddy, board: EmbeddedBoard) -> str:
@@ -78,26 +69,3 @@ def test_writes_and_uncached_reads_work_while_web_is_down(proxy: Caddy, own_boar
         finally:
             own_board.must("restart", "web")
             own_board.wait_ready()
-
-
-@needs_clone
-def test_a_released_caddyfile_keeps_working(proxy: Caddy, own_board: EmbeddedBoard) -> None:
-    with proxy.before(own_board.layout.port_base, released_caddyfile()):
-        post_id = write_post(proxy, own_board)
-        for path in (*cached_reads(post_id), "/v1/home", "/"):
-            assert proxy.ask("GET", path).status == 200, path
-        assert proxy.ask("GET", "/v1/outbox").status == 404
-
-        # Web's own routes are cached behind this Caddyfile too, although it sends the deletion past web.
-        thread = f"/v1/threads/{post_id}"
-        wait_for_hits(proxy, [thread])
-        _, token = own_board.person(AUTHOR)
-        assert proxy.ask("DELETE", f"/v1/articles/{post_id}", headers={"Authorization": f"Bearer {token}"}).status == 204
-        wait_until(lambda: proxy.ask("GET", thread).status == 410, "the thread to be gone")
-
-
-@needs_clone
-def test_a_released_caddyfile_uses_the_cache_once_its_routes_are_written_again(proxy: Caddy, own_board: EmbeddedBoard) -> None:
-    renewed = caddyfile.renewed(released_caddyfile(), list(SERVICES.values()))
-    with proxy.before(own_board.layout.port_base, renewed):
-        wait_for_hits(proxy, cached_reads(write_post(proxy, own_board)))

@@ -14,8 +14,7 @@ WEB = "web"
 BEGIN = "\t\t# From here, `./board compose` writes the `routes` of each service's pyproject.toml. No others are published.\n"
 END = "\t\t# The end of what `./board compose` writes.\n"
 GENERATED = re.compile(f"{re.escape(BEGIN)}.*{re.escape(END)}", re.DOTALL)
-# Each view decides whether it is cached, so no list of cached routes is needed. The generated lines use no snippet that an
-# operator's copy of an earlier release lacks.
+# Each view decides whether it is cached, so no list of cached routes is needed.
 CACHEABLE = """\
 # Web's gateway caches reads. Writes, and reads that bypass the cache, go straight to their service, and work while web is down.
 @cacheable {
