@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from tinykraft_wire.protocol.messages.share_acknowledge import FINAL_EPOCH
 from tinykraft_wire.protocol.messages.share_fetch import FetchPartition, FetchTopic, ShareAcquireMode
-from tinykraft_wire.record.batch import iter_headers
+from tinykraft_wire.record.batch import iter_batches
 from transacting import Transacting
 
 from . import sharing
@@ -34,7 +34,7 @@ def test_fetch_acquires_records_within_its_limits(make_queue: MakeQueue) -> None
     assert member.take(max_records=18, batch_size=7) == [(0, 7, 1), (8, 15, 1), (16, 19, 1)]
     response = member.fetch(max_records=5, **EXACT)
     assert (acquired(response), response.acquisition_lock_timeout_ms) == ([(20, 24, 1)], 30_000)
-    assert [header.base_offset for header, _ in iter_headers(partitions(response)[0].records)] == [20, 24]
+    assert [header.base_offset for header, _ in iter_batches(partitions(response)[0].records)] == [20, 24]
     assert member.take(max_records=2, **EXACT) == [(25, 26, 1)]
     assert member.take(max_bytes=1) == [(27, 27, 1)]
     assert acquired(member.fetch(max_records=0)) == acquired(member.fetch(max_bytes=0)) == []

@@ -14,7 +14,7 @@ from tinykraft.log.open_files import OpenFiles
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
-from tinykraft_wire.record.batch import iter_headers
+from tinykraft_wire.record.batch import iter_batches
 from tinykraft_wire.record.builder import build_batch
 
 DIRECTORY = "/data/t-0"
@@ -86,7 +86,7 @@ class Node:
         found: list[int] = []
         offset = self.log.log_start_offset
         while buffers := self.log.read(offset, 1 << 20, self.log.log_end_offset):
-            for header, _ in iter_headers(buffers[0]):
+            for header, _ in iter_batches(buffers[0]):
                 found += range(header.base_offset, header.next_offset)
                 offset = header.next_offset
         return found

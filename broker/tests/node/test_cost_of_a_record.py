@@ -20,7 +20,6 @@ from typing import Any
 import pytest
 import tinykraft
 import tinykraft_wire
-from tinykraft_wire import aliases
 from tinykraft_wire.protocol.message import Request
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
@@ -47,8 +46,6 @@ class Cost:
         if event != "call" or called.f_back is None:
             return
         code, caller = called.f_code, called.f_back.f_code
-        if code.co_filename == aliases.__file__ and is_simulation(caller.co_filename):
-            return  # The wrapper that gives a function of the simulation its former parameters.
         if is_own(code.co_filename):
             self.calls[code.co_qualname] += 1
             if is_simulation(caller.co_filename):

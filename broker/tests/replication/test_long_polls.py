@@ -9,7 +9,6 @@ fetcher, whose requests are collected in `asked`.
 
 import errno
 from collections.abc import Iterator
-from importlib import import_module
 
 import pytest
 from tinykraft.log import checkpoints
@@ -127,18 +126,6 @@ def test_offset_commits_end_the_long_waits_once_and_a_little_later(quiet: Node, 
 def test_fetch_with_min_bytes_above_one_keeps_its_long_wait(quiet: Node) -> None:
     quiet.topic("new")
     assert waits(quiet, LONG_MS, min_bytes=2)
-
-
-def test_the_released_class_still_caps_waits_and_detects_idle_time(quiet: Node) -> None:
-    lull = import_module("tinykraft.replication.lull").Lull(quiet.services.clock)
-    assert not lull.is_quiet
-    lull.is_on = True
-    lull.disturb()
-    assert (lull.wait_ms(LONG_MS), lull.is_quiet) == (SHORT_WAIT_MS, False)
-    quiet.pass_time(IDLE_AFTER_MS)
-    assert (lull.wait_ms(LONG_MS), lull.is_quiet) == (LONG_MS, True)
-    lull.appended("read")
-    assert not lull.is_quiet
 
 
 def test_a_follower_asks_for_the_shortened_wait() -> None:

@@ -4,8 +4,10 @@ import uuid
 from dataclasses import replace
 
 import pytest
+from tinykraft.authorizer.port import SUPPORTED
 from tinykraft.metadata.image import ControllerImage, EndpointImage
-from tinykraft.server.security.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED
+from tinykraft.server.security.authorized_operations import NOT_ASKED
+from tinykraft_wire.protocol.acls import ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterRequest
 
@@ -24,7 +26,7 @@ def test_broker_listener_lists_the_brokers(node: Node, version: int) -> None:
     ]
     assert (response.endpoint_type, response.cluster_authorized_operations) == (BROKERS, NOT_ASKED)
     asked = node.ask(DescribeClusterRequest(include_cluster_authorized_operations=True), version)
-    assert asked.cluster_authorized_operations == CLUSTER_OPERATIONS
+    assert asked.cluster_authorized_operations == SUPPORTED[ResourceType.CLUSTER]
 
 
 def test_controller_listener_lists_the_controllers(node: Node) -> None:

@@ -1,7 +1,9 @@
 """Tests the DescribeGroups handler for classic groups."""
 
 import pytest
-from tinykraft.server.security.authorized_operations import GROUP_OPERATIONS, NOT_ASKED
+from tinykraft.authorizer.port import SUPPORTED
+from tinykraft.server.security.authorized_operations import NOT_ASKED
+from tinykraft_wire.protocol.acls import ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_groups import DescribeGroupsRequest
 
@@ -43,7 +45,7 @@ def test_a_group_that_is_not_stable_shows_no_metadata(ready: Node) -> None:
 @pytest.mark.parametrize("version", [3, 6])
 def test_authorized_operations_are_included_only_on_request(ready: Node, version: int) -> None:
     stable(ready)
-    for wanted, expected in [(False, NOT_ASKED), (True, GROUP_OPERATIONS)]:
+    for wanted, expected in [(False, NOT_ASKED), (True, SUPPORTED[ResourceType.GROUP])]:
         request = DescribeGroupsRequest(groups=["g"], include_authorized_operations=wanted)
         assert ready.ask(request, version).groups[0].authorized_operations == expected
 

@@ -1,7 +1,8 @@
 """Tests the DescribeTopicPartitions handler and its pagination with a cursor."""
 
 import pytest
-from tinykraft.server.security.authorized_operations import TOPIC_OPERATIONS
+from tinykraft.authorizer.port import SUPPORTED
+from tinykraft_wire.protocol.acls import ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_topic_partitions import Cursor, DescribeTopicPartitionsRequest, TopicRequest
 
@@ -59,7 +60,7 @@ def test_named_topics_are_sorted_and_get_individual_errors(topics: Node) -> None
     assert codes(response.topics) == ["NONE", "INVALID_TOPIC_EXCEPTION", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
     partition = response.topics[0].partitions[0]
     assert (partition.leader_id, partition.isr_nodes, partition.eligible_leader_replicas) == (1, [1], [])
-    assert response.topics[0].topic_authorized_operations == TOPIC_OPERATIONS
+    assert response.topics[0].topic_authorized_operations == SUPPORTED[ResourceType.TOPIC]
     assert response.topics[0].topic_id == topics.topic_id("a")
 
 

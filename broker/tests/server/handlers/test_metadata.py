@@ -4,7 +4,9 @@ import uuid
 from typing import Any
 
 import pytest
-from tinykraft.server.security.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
+from tinykraft.authorizer.port import SUPPORTED
+from tinykraft.server.security.authorized_operations import NOT_ASKED
+from tinykraft_wire.protocol.acls import ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from tinykraft_wire.protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest
@@ -158,8 +160,8 @@ def test_authorized_operations_are_included_only_on_request(node: Node, version:
     request.include_cluster_authorized_operations = version <= 10
     full = node.ask(request, version)
     # As in Kafka, the operations are also reported for a topic that does not exist.
-    assert [topic.topic_authorized_operations for topic in full.topics] == [TOPIC_OPERATIONS] * 2
-    assert full.cluster_authorized_operations == (CLUSTER_OPERATIONS if version <= 10 else NOT_ASKED)
+    assert [topic.topic_authorized_operations for topic in full.topics] == [SUPPORTED[ResourceType.TOPIC]] * 2
+    assert full.cluster_authorized_operations == (SUPPORTED[ResourceType.CLUSTER] if version <= 10 else NOT_ASKED)
 
 
 def test_replicas_of_a_fenced_broker_are_offline(node: Node) -> None:

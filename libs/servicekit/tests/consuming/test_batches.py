@@ -339,16 +339,6 @@ def test_end_notice_keeps_its_place_only_before_a_jump_back(offset, expected) ->
     assert [message.offset() for message in batches.with_ends_last([end, record])] == expected
 
 
-def test_released_apply_batch_applies_the_leading_records(valkey_server, name, diary) -> None:
-    projection, events = journal(valkey_server, name), posts()
-    log = as_messages([*records(events), ("100", b"{"), *records(posts())])
-    batch = batches.apply_batch(projection, log, projection.store.begin(PARTITIONS))
-    assert batch.envelopes == events and diary.has_all(events)
-    failing = as_messages(records([History("3").comment(), History("3").hide()]))
-    other = journal(valkey_server, f"{name}-2")
-    assert batches.apply_batch(other, failing, other.store.begin(PARTITIONS)).failed_count == 2
-
-
 def test_batch_refuses_an_event_that_was_not_read_from_kafka(valkey_server, name) -> None:
     with pytest.raises(ValueError, match="needs a topic, a partition and an offset"):
         journal(valkey_server, name).apply_all([], posts())

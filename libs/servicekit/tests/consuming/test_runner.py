@@ -15,7 +15,7 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from event_histories import History, posts
-from servicekit.consuming import dead_letters, records, runner
+from servicekit.consuming import dead_letters, records
 from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.failures import DEAD_IN_A_ROW_MAX
 from servicekit.consuming.runner import GroupConsumer
@@ -328,7 +328,7 @@ def test_event_that_always_fails_becomes_a_dead_letter_after_its_retries(kafka, 
     kafka.send(topic, poison, shaky, good)
     with running(consumer):
         wait_until(lambda: diary.events("100") == [shaky.id, good.id], "the others")
-    assert tries == {poison.id: runner.TRIES_MAX, shaky.id: 2, good.id: 1}
+    assert tries == {poison.id: 3, shaky.id: 2, good.id: 1}
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 1
     assert kafka.committed(name) == kafka.ends(topic)
 

@@ -110,7 +110,7 @@ def test_a_rebuild_can_be_stopped_and_leaves_the_lock_free(kafka, topic, diary, 
 def test_rebuild_that_runs_out_of_memory_deletes_its_partial_generation(
     kafka, topic, name, own_valkey, diary_in, monkeypatch
 ) -> None:
-    monkeypatch.setattr("servicekit.projections.store.EVICTION_WAIT_SECONDS", 0)
+    monkeypatch.setattr("servicekit.projections.writing.EVICTION_WAIT_SECONDS", 0)
     store = diary_in(own_valkey).store
     store.adopt()
     store.merge("article", "7", lambda _: Change({"events": ["live"]}))

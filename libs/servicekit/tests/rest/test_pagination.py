@@ -8,13 +8,11 @@ import re
 from typing import Any
 
 import pytest
-from django.http import QueryDict
 from django.test import RequestFactory
 from hypothesis import given
 from hypothesis import strategies as st
 from rest_framework.request import Request
 from rest_framework.serializers import ValidationError
-from servicekit.rest import pagination
 from servicekit.rest.fields import ID
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import query_of
@@ -63,13 +61,3 @@ def test_a_query_that_is_wrong_names_its_parameter(name: str, value: str) -> Non
     with pytest.raises(ValidationError) as refused:
         asked(**{name: value})
     assert list(refused.value.detail) == [name]
-
-
-def test_a_view_may_read_its_query_by_hand() -> None:
-    _, cursor = page([9, 8, 7], 2, str)
-    assert cursor == pagination.encode_cursor("8")
-    query = QueryDict(f"page_size=2&cursor={cursor}")
-    assert (pagination.page_size(query), pagination.decode_cursor(query)) == (2, "8")
-    assert (pagination.page_size(QueryDict()), pagination.decode_cursor(QueryDict("cursor="))) == (20, None)
-    with pytest.raises(ValidationError, match="page_size"):
-        pagination.page_size(QueryDict("page_size=101"))

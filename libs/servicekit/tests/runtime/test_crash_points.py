@@ -51,7 +51,7 @@ def test_without_the_variable_nothing_happens(monkeypatch: pytest.MonkeyPatch) -
 def test_armed_point_kills_the_process_once_and_writes_its_name_to_the_mark_file(tmp_path: Path) -> None:
     mark = tmp_path / "mark"
     program = (
-        "from servicekit import crash_points as c; c.reach('outbox.before-send'); print('lived', flush=True); "
+        "from servicekit.runtime import crash_points as c; c.reach('outbox.before-send'); print('lived', flush=True); "
         "c.reach('service.before-commit'); print('not reached')"
     )
     environment = {**os.environ, crash_points.CRASH_AT: "service.before-commit", crash_points.CRASH_MARK: str(mark)}
@@ -70,7 +70,8 @@ def test_armed_point_kills_the_process_once_and_writes_its_name_to_the_mark_file
 def test_a_point_can_be_armed_by_a_file_while_the_process_runs(tmp_path: Path) -> None:
     armed = tmp_path / "armed"
     program = (
-        "import pathlib; from servicekit import crash_points as c; c.reach('outbox.before-send'); print('lived', flush=True); "
+        "import pathlib; from servicekit.runtime import crash_points as c; "
+        "c.reach('outbox.before-send'); print('lived', flush=True); "
         f"pathlib.Path({str(armed)!r}).write_text('outbox.before-send'); c.reach('outbox.before-send'); print('not reached')"
     )
     environment = {**os.environ, crash_points.CRASH_AT: f"@{armed}", crash_points.CRASH_MARK: str(tmp_path / "mark")}

@@ -84,7 +84,7 @@ def test_unknown_time_zone_is_rejected(refused: Callable[..., str], value: str) 
 
 def test_time_zone_is_found_without_a_system_zone_database() -> None:
     """Many container images have none."""
-    code = "from servicekit import environment; print(environment.zone('BOARD_ZONE', 'Asia/Seoul'))"
+    code = "from servicekit.runtime import environment; print(environment.zone('BOARD_ZONE', 'Asia/Seoul'))"
     done = subprocess.run(
         [sys.executable, "-c", code], env={"PYTHONTZPATH": ""}, capture_output=True, text=True, timeout=60, check=False
     )

@@ -22,13 +22,11 @@ from tinykraft_wire.record.batch import (
     checksum,
     crc_is_right,
     iter_batches,
-    iter_headers,
     pack_header,
     patch,
     peek_size,
     read_header,
     stamp,
-    whole_batches_end,
 )
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record, iter_records
@@ -128,28 +126,10 @@ def test_iteration_yields_every_complete_batch_and_skips_a_partial_one() -> None
     batches = [build_batch([(None, b"x")] * size, base_offset=10 * number) for number, size in enumerate(sizes)]
     log = b"".join(batches)
     assert [bytes(batch) for _, batch in iter_batches(log)] == batches
-    assert [(header.base_offset, position) for header, position in iter_headers(log)] == [
-        (0, 0),
-        (10, len(batches[0])),
-        (20, len(batches[0]) + len(batches[1])),
-    ]
+    assert [header.base_offset for header, _ in iter_batches(log)] == [0, 10, 20]
     for end in range(len(log)):
         whole = sum(1 for last in (len(batches[0]), len(batches[0] + batches[1]), len(log)) if last <= end)
-        assert len(list(iter_batches(log[:end]))) == len(list(iter_headers(log[:end]))) == whole
-
-
-def test_whole_batches_end_finds_the_last_complete_batch_below_the_upper_offset() -> None:
-    """The result has the byte positions at which that batch ends and starts, or (0, 0) if there is no such batch."""
-    batches = [build_batch([(None, b"x")] * 2, base_offset=offset) for offset in (0, 2, 4)]
-    log, size = b"".join(batches), len(batches[0])
-    assert whole_batches_end(b"") == (0, 0)
-    assert whole_batches_end(log) == (3 * size, 2 * size)
-    assert whole_batches_end(log[:-1]) == (2 * size, size)
-    assert whole_batches_end(log[: size - 1]) == (0, 0)
-    assert whole_batches_end(log, upper_offset=2) == (size, 0)
-    assert whole_batches_end(log, upper_offset=3) == (2 * size, size)
-    assert whole_batches_end(log, upper_offset=0) == (0, 0)
-    assert whole_batches_end(bytes(1000)) == (0, 0)
+        assert len(list(iter_batches(log[:end]))) == whole
 
 
 def test_peek_size_needs_only_the_first_twelve_bytes() -> None:
@@ -173,8 +153,6 @@ def test_damaged_log_yields_batches_or_raises_corrupt_batch() -> None:
         damaged = bytearray(log)
         for _ in range(3):
             damaged[rng.randrange(len(damaged))] ^= 1 << rng.randrange(8)
-        end, last = whole_batches_end(damaged)
-        assert 0 <= last <= end <= len(damaged)
         try:
             for header, batch in iter_batches(damaged):
                 assert isinstance(header, BatchHeader)

@@ -14,7 +14,6 @@ from tinykraft_wire.record.builder import (
     RecordBatchBuilder,
     build_batch,
     build_control_batch,
-    builder_like,
     control_key,
     control_type,
 )
@@ -158,12 +157,3 @@ def test_extend_builds_the_same_batch_as_append(delete_horizon_ms: int | None) -
         for key, value in added:
             singly.append(timestamp, key, value)
     assert together.build() == singly.build()
-
-
-def test_retired_builder_like_copies_the_header_of_a_batch():
-    original = RecordBatchBuilder(base_offset=40, leader_epoch=3, producer_id=7, producer_epoch=1, base_sequence=5)
-    original.append(key=b"k", value=b"v", timestamp=1000)
-    batch = original.build()
-    copy = builder_like(read_header(batch), None)
-    copy.append(key=b"k", value=b"v", timestamp=1000)
-    assert copy.build() == batch
