@@ -1,10 +1,12 @@
 """Tests servicekit's public API: each package lists its names in `__all__`, and imports them lazily on first use."""
 
+import pkgutil
 import subprocess
 import sys
 from importlib import import_module
 
 import pytest
+from servicekit.exports import PUBLIC_PACKAGES
 
 
 @pytest.mark.parametrize("package", ["outbox", "inbox", "consuming", "projections", "envelope", "testing"])
@@ -17,6 +19,21 @@ def test_every_listed_name_can_be_imported(package):
 def test_unknown_name_raises_import_error():
     with pytest.raises(ImportError, match=r"cannot import name 'publsh' from 'servicekit\.outbox'"):
         from servicekit.outbox import publsh  # noqa: F401
+
+
+@pytest.mark.parametrize(
+    "name", ["Change", "DocumentProjection", "Found", "ProjectionStore", "Ranking", "ReadResult", "Reference", "live_store"]
+)
+def test_import_from_the_wrong_package_names_the_right_one(name):
+    with pytest.raises(ImportError, match=rf"'{name}' from 'servicekit\.consuming'; import it from 'servicekit\.projections'"):
+        exec(f"from servicekit.consuming import {name}")
+
+
+def test_no_module_has_the_name_of_an_export():
+    """Importing that module from its package would fail with the advice to import it from another one."""
+    packages = [import_module(package) for package in PUBLIC_PACKAGES]
+    modules = {module.name for package in packages for module in pkgutil.iter_modules(package.__path__)}
+    assert modules.isdisjoint(name for package in packages for name in package.__all__)
 
 
 @pytest.mark.ci
