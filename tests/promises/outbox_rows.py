@@ -11,10 +11,10 @@ from datetime import timedelta
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, now, publish, unit_of_work
 with unit_of_work():
-    publish("orders", NewEvent("order.placed", 7, {"item": "차"}, headers={"tenant": "가게", "signature": bytes([0, 255])}))
-    publish("orders", NewEvent("order.placed", 7, {"item": "차"}, aggregate=("order", 2), bare=True))
-    publish("orders", NewEvent("order.placed", 7, bytes([0, 255]), headers={"content-type": "application/avro"}, bare=True))
-    publish("orders", NewEvent("order.deleted", "x" * 65, None, tombstone=True))
+    publish(NewEvent("order.placed", 7, {"item": "차"}, "orders", headers={"tenant": "가게", "signature": bytes([0, 255])}))
+    publish(NewEvent("order.placed", 7, {"item": "차"}, "orders", aggregate=("order", 2), bare=True))
+    publish(NewEvent("order.placed", 7, bytes([0, 255]), "orders", headers={"content-type": "application/avro"}, bare=True))
+    publish(NewEvent("order.deleted", "x" * 65, None, "orders", tombstone=True))
     later = now() + timedelta(days=36500)
     assert OutboxEvent.objects.filter(topic="orders").update(created_at=later, sent_at=later) == 4
 """

@@ -188,7 +188,7 @@ def test_deliver_refuses_what_publish_refuses(received: list[Envelope]) -> None:
     "write",
     [
         lambda: publish(PLACED),
-        lambda: publish("orders", PLACED, using="default"),
+        lambda: publish(PLACED, using="default"),
         lambda: publish_all([(PLACED, now())]),
         lambda: enqueue(TASK, "a"),
     ],

@@ -54,15 +54,22 @@ def test_the_row_holds_the_whole_event() -> None:
     assert str(uuid.UUID(event.id)) == event.id
 
 
-def test_topic_and_aggregate_version_can_be_passed_separately() -> None:
-    event = NewEvent(type=article.LIKED, source="s", subject="7", aggregate=article.LIKES, aggregateversion=3, data=liked().data)
-    with transaction.atomic():
-        publish("likes", event, time=TIME)
-        with pytest.raises(TypeError, match="one event"):
-            publish(event, event)
-    row = OutboxEvent.objects.get()
-    found = decode(bytes(row.value))
-    assert (row.topic, found.aggregate, found.aggregateversion) == ("likes", "article-likes", 3)
+def test_the_topic_is_no_argument_of_publish() -> None:
+    with transaction.atomic(), pytest.raises(TypeError, match=r"publish\(\) takes 1 positional argument but 2 were given"):
+        publish("likes", liked())
+
+
+def test_the_version_is_no_argument_of_an_event() -> None:
+    with pytest.raises(TypeError, match="unexpected keyword argument 'aggregateversion'"):
+        NewEvent("order.placed", 7, {}, aggregate="order", aggregateversion=3)
+    with pytest.raises(TypeError, match="positional arguments"):
+        NewEvent("order.placed", 7, {}, "orders", "shop", "order", 1, 3)
+
+
+@pytest.mark.parametrize("aggregate", ["order", "ab", "", ("order",), ("order", 1, 2)])
+def test_an_aggregate_needs_its_name_and_its_version(aggregate: Any) -> None:
+    with transaction.atomic(), pytest.raises(BadEvent, match="a tuple of a name and a version is needed"):
+        publish(NewEvent("order.placed", 7, {}, topic="orders", aggregate=aggregate))
 
 
 def test_rollback_leaves_no_event() -> None:

@@ -50,8 +50,7 @@ class NewEvent:
     - `data` is the payload, a JSON object: a `dict`, which may be a `TypedDict`. With `bare`, it may also be `bytes`.
     - `topic` is required, unless the type is described in `servicekit.envelope.KINDS`.
     - `source` names the publisher. It defaults to the service's name.
-    - `aggregate` is the name of the changed object and its new version, which lets consumers recognize an outdated event. It may
-      also be the name alone, with the version in `aggregateversion`.
+    - `aggregate` is the name of the changed object and its new version, which lets consumers recognize an outdated event.
     - `dataversion` is the version of the schema of `data`.
     - `headers` are added to the record. Each value is `bytes`, or a `str` that is sent in UTF-8.
     - `bare` makes `data` alone the record's value. The rest of the envelope goes into headers such as `ce_id` and `ce_type`.
@@ -64,9 +63,8 @@ class NewEvent:
     data: Mapping[str, Any] | bytes | None
     topic: str | None = None
     source: str | None = None
-    aggregate: tuple[str, int] | str | None = None
+    aggregate: tuple[str, int] | None = None
     dataversion: int = 1
-    aggregateversion: int | None = None
     _: KW_ONLY
     headers: Mapping[str, str | bytes] | None = None
     bare: bool = False
@@ -91,24 +89,20 @@ def unit_of_work(using: str | None = None) -> Iterator[None]:
     crash_points.reach("service.after-commit")
 
 
-def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None = None, using: str | None = None) -> None:
+def publish(event: NewEvent, *, time: datetime | None = None, using: str | None = None) -> None:
     """Write an event into the outbox. The relay sends it after the transaction has committed, and never after a rollback.
 
     Call it inside `transaction.atomic()` or `unit_of_work()`. Events of one subject and topic are sent in the order of their
     commits if the caller has locked the subject's row first, for example with `select_for_update()`.
 
-    `publish(topic, event)` is the same as an event with that `topic`. `time` is when the event happened, and defaults to now. The
-    event is written to the database that has a transaction open. If several have one, it goes to the database that `using` names,
-    or else to the main one (`default`, unless a router or OUTBOX_DATABASES says otherwise).
+    `time` is when the event happened, and defaults to now. The event is written to the database that has a transaction open. If
+    several have one, it goes to the database that `using` names, or else to the main one (`default`, unless a router or
+    OUTBOX_DATABASES says otherwise).
 
     Raises TransactionManagementError outside a transaction or if it is ambiguous which one is meant, and ImproperlyConfigured on
     a database that no relay reads. Raises ValueError if the topic is missing or invalid, and BadEvent if the event is invalid or
     too large to be sent.
     """
-    if len(after_topic) != (1 if isinstance(event, str) else 0):
-        raise TypeError("publish takes one event: publish(event) or publish(topic, event)")
-    if isinstance(event, str):
-        event = replace(after_topic[0], topic=event)
     alias = databases.of_transaction(using, "an event is published", function="publish")
     outbox_row(event, time or now()).save(using=alias)
     _announce_after_commit([str(event.subject)], alias)
@@ -149,7 +143,7 @@ def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None 
         raise BadEvent("subject", "a tombstone needs one, found None; publish it before `delete()`, which clears the row's id")
     if subject is None:
         log.warning('an event of type %s gets the subject "None"; save the row before you publish its event', event.type)
-    aggregate, version = event.aggregate if isinstance(event.aggregate, tuple) else (event.aggregate, event.aggregateversion)
+    aggregate, version = _aggregate_of(event)
     envelope = Envelope(
         id=str(uuid.uuid4()),
         source=event.source or service_name(),
@@ -168,6 +162,14 @@ def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None 
     row = OutboxEvent(topic=topic, key=keys.for_column(envelope.subject), value=value)
     _check_sendable(row)
     return row
+
+
+def _aggregate_of(event: NewEvent) -> tuple[str, int] | tuple[None, None]:
+    aggregate: object = event.aggregate
+    is_pair = isinstance(aggregate, tuple) and len(aggregate) == 2
+    if aggregate is not None and not is_pair:
+        raise BadEvent("aggregate", f"a tuple of a name and a version is needed, such as ('order', 3), found {aggregate!r}")
+    return event.aggregate or (None, None)
 
 
 def _stored_value(event: NewEvent, envelope: Envelope) -> bytes:
