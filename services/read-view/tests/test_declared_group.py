@@ -1,8 +1,6 @@
 """The `ConsumerGroup` in `consumers.py` configures the worker's consumer, and the system check reports contradictions."""
 
-from dataclasses import replace
-
-from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC
+from board_events.topics import ARTICLE_TOPIC
 from django.core.checks import run_checks
 from read_view.consumers import PROJECTION, group
 from servicekit.checks import TAG
@@ -16,12 +14,6 @@ def test_the_consumer_follows_the_declaration(monkeypatch, settings) -> None:
     name, topics = make_consumer().subscription()
     assert (name, list(topics)) == ("renamed", [ARTICLE_TOPIC])
     assert {topic for topic, _ in PROJECTION.partitions} == {ARTICLE_TOPIC}
-
-
-def test_a_projection_without_a_group_follows_the_setting_and_its_handlers(settings) -> None:
-    settings.GROUP = "mine"
-    projection = replace(PROJECTION, group=None, handlers={"comment.created": lambda document, event: document})
-    assert (projection.group_name, projection.topics) == ("mine", [COMMENT_TOPIC])
 
 
 def test_contradictions_are_reported(monkeypatch) -> None:

@@ -17,7 +17,7 @@ from event_histories import History, posts
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from redis.connection import Connection
-from servicekit.consuming import applying, batches, runner
+from servicekit.consuming import ConsumerGroup, applying, batches, runner
 from servicekit.consuming.applying import RecordProcessor
 from servicekit.consuming.assignment import Assignment
 from servicekit.consuming.commits import OffsetCommits
@@ -56,7 +56,12 @@ HANDLERS = {
     article.MODERATED: lambda document, event: {"score": float("nan")},
 }
 JOURNAL = DocumentProjection(
-    2, HANDLERS, change, describe=lambda event: {"id": event.id}, entry_keys=lambda document, event: [event.type]
+    2,
+    HANDLERS,
+    change,
+    describe=lambda event: {"id": event.id},
+    entry_keys=lambda document, event: [event.type],
+    group=ConsumerGroup("journal", ["events"]),
 )
 
 
@@ -297,7 +302,7 @@ def test_rebalance_during_a_batch_repeats_nothing(kafka, topic, name, valkey_ser
 
 
 def test_event_that_needs_entries_without_end_becomes_a_dead_letter(valkey_server, name, caplog) -> None:
-    endless = replace(JOURNAL, entry_keys=lambda document, event: [uuid.uuid4().hex])
+    endless = replace(JOURNAL, entry_keys=lambda document, event: [event.type, uuid.uuid4().hex])
     member = Member(endless.into(journal(valkey_server, name).store))
     history = History("3")
     member.process(as_messages(records([history.comment(), history.comment()])))

@@ -7,7 +7,7 @@ from django.core.exceptions import ImproperlyConfigured
 from servicekit.consuming import ConsumerGroup
 from servicekit.envelope import EventType
 from servicekit.inbox import InboxGroup
-from servicekit.projections import live_store
+from servicekit.projections import Change, DocumentProjection, live_store
 
 
 class Order(TypedDict):
@@ -40,6 +40,13 @@ def test_an_event_of_another_topic_is_refused(group_class) -> None:
 def test_a_bare_name_is_refused() -> None:
     with pytest.raises(TypeError, match="pass an EventType"):
         ConsumerGroup("shop", topics=["orders"]).handles("order.placed")
+
+
+def test_a_projection_needs_a_group() -> None:
+    with pytest.raises(TypeError, match="missing 1 required keyword-only argument: 'group'"):
+        DocumentProjection(1, {}, Change)
+    with pytest.raises(TypeError, match=r"`group` must be a ConsumerGroup\(name, topics\), found None"):
+        DocumentProjection(1, {}, Change, group=None)
 
 
 def test_a_service_without_a_projection_is_told_where_to_declare_it(settings) -> None:

@@ -1,19 +1,19 @@
-"""With `strict_entries`, a handler that uses an entry which was not loaded gets an error. Without it, the entry looks missing."""
+"""A handler that uses an entry which was not loaded gets an error, so that the entry cannot look missing."""
 
 import pytest
 from board_events import article
 from event_histories import History
-from servicekit.consuming.positions import Step
+from servicekit.consuming import ConsumerGroup, Step
 from servicekit.projections import Change, DocumentProjection
 
 STORED = {"title": "t", "entries": {"stored": 1}}
 
 
-def after(handler, document=STORED, *, strict_entries=True):
+def after(handler, document=STORED):
     """Return what an event makes of the document, or None if it changes nothing. `stored` and `missing` are loaded."""
     handlers = {article.CREATED: handler}
     keys = ["stored", "missing"]
-    projection = DocumentProjection(1, handlers, Change, entry_keys=lambda *_: keys, strict_entries=strict_entries)
+    projection = DocumentProjection(1, handlers, Change, entry_keys=lambda *_: keys, group=ConsumerGroup("test", []))
     change = projection.into(None)._effect(Step("article-topic", 0, 0, 1), History("100").create()).decide(document)
     return change and change.document
 
@@ -51,5 +51,6 @@ def test_the_checks_leave_no_trace_in_the_document(document) -> None:
     assert after(lambda document, event: document, document) is None
 
 
-def test_by_default_an_entry_that_was_not_loaded_looks_missing() -> None:
-    assert after(lambda document, event: {"found": document["entries"].get("other")}, strict_entries=False) == {"found": None}
+def test_the_checks_cannot_be_switched_off() -> None:
+    with pytest.raises(TypeError, match="unexpected keyword argument 'strict_entries'"):
+        DocumentProjection(1, {}, Change, group=ConsumerGroup("test", []), strict_entries=False)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from event_histories import posts
-from servicekit.consuming import Step
+from servicekit.consuming import ConsumerGroup, Step
 from servicekit.projections import Change, DocumentProjection, ProjectionStore, projecting
 from servicekit.projections.store import connect
 
@@ -27,7 +27,7 @@ def event_at(offset, subject):
 
 def bound_to(store, handler=lambda document, event: {"id": event.id}):
     store.begin([PARTITION])
-    return DocumentProjection(2, {posts(1)[0].type: handler}, Change).into(store)
+    return DocumentProjection(2, {posts(1)[0].type: handler}, Change, group=ConsumerGroup("test", ["events"])).into(store)
 
 
 def addresses(store, *subjects):

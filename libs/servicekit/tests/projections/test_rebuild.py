@@ -16,7 +16,7 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Message, Producer, TopicPartition
 from event_histories import History, posts
 from safe_cuts import safe_cuts
-from servicekit.consuming import marks
+from servicekit.consuming import ConsumerGroup, marks
 from servicekit.consuming.positions import DependencyDown, NewerShape, Step, StoreFull
 from servicekit.consuming.rebuild import RebuildFailed
 from servicekit.consuming.runner import GroupConsumer
@@ -29,6 +29,8 @@ from servicekit.projections.rebuild import Renewal, rebuild
 from servicekit.projections.store import Change, ProjectionStore, connect
 from servicekit.runtime.valkey_names import Note
 from waiting import wait_until
+
+EMPTY_PROJECTION = DocumentProjection(2, {}, Change, group=ConsumerGroup("test", []))
 
 
 def contents(client, name: str, generation: str) -> dict[str, str]:  # type: ignore[no-untyped-def]
@@ -85,7 +87,7 @@ def test_generations_left_by_a_killed_rebuild_are_removed(kafka, name, valkey_se
     store.next_generation().merge("article", "7", lambda _: Change({"events": ["half"]}))
     stop = threading.Event()
     # The worker's component that rebuilds and cleans up.
-    renewal = Renewal(kafka.bootstrap_servers, DocumentProjection(2, {}, Change), store)
+    renewal = Renewal(kafka.bootstrap_servers, EMPTY_PROJECTION, store)
     thread = threading.Thread(target=renewal.run, args=(stop,))
     thread.start()
     with valkey_server.client() as client:
@@ -348,7 +350,7 @@ def test_renewal_retries_with_growing_pauses_until_a_newer_release_takes_over(mo
     errors = [RebuildFailed("a gap"), DependencyDown("no Valkey"), KafkaException("no broker"), NewerShape()]
     monkeypatch.setattr(rebuild_module, "rebuild", Mock(side_effect=errors))
     monkeypatch.setattr(rebuild_module, "RETRY_SECONDS", (1, 2))
-    renewal = Renewal("", DocumentProjection(2, {}, Change), Mock(is_current=lambda: False))
+    renewal = Renewal("", EMPTY_PROJECTION, Mock(is_current=lambda: False))
     stop = Mock(is_set=lambda: False)
     renewal.run(stop)
     assert [call.args for call in stop.wait.call_args_list] == [(1,), (2,), (2,), ()]
@@ -362,7 +364,7 @@ def test_renewal_that_is_stopped_logs_no_error(monkeypatch, caplog) -> None:
         raise RebuildFailed("it was asked to stop")
 
     monkeypatch.setattr(rebuild_module, "rebuild", stopped)
-    Renewal("", DocumentProjection(2, {}, Change), Mock(is_current=lambda: False)).run(threading.Event())
+    Renewal("", EMPTY_PROJECTION, Mock(is_current=lambda: False)).run(threading.Event())
     assert "asked to stop" not in caplog.text
 
 
@@ -371,5 +373,5 @@ def test_starting_worker_keeps_the_generation_of_a_running_rebuild(store) -> Non
     with store.rebuild_lock(60):
         building = store.next_generation()
         building.merge("article", "7", lambda _: Change({"events": ["new"]}))
-        Renewal("", DocumentProjection(2, {}, Change), store).run(Mock(is_set=lambda: False))
+        Renewal("", EMPTY_PROJECTION, store).run(Mock(is_set=lambda: False))
     assert building.documents("article", ["7"]) == [{"events": ["new"]}]

@@ -88,4 +88,4 @@ for _event_type in _counting_types.difference(group.handlers):
     group.handles(_event_type)(take_totals)
 
 # After each handler, `change` computes the article's score. When you add a handler, rebuild the projection or raise SHAPE.
-PROJECTION = DocumentProjection(SHAPE, group.handlers, change, group=group, entry_keys=people.entry_keys, strict_entries=True)
+PROJECTION = DocumentProjection(SHAPE, group.handlers, change, group=group, entry_keys=people.entry_keys)

@@ -46,7 +46,7 @@ def take_event(document: Document, event: Envelope) -> Document:
         return document
     user_id, version, is_liked = event.data["user_id"], event.data["like_version"], event.type == article.LIKED
     state = _state(document)
-    entries = dict(document.get("entries", {}))
+    entries = document.get("entries", {}).copy()
     if state is None:
         is_only_liker = is_liked and _likes(document) == Counter(version=version, count=1)
         if not is_only_liker:
@@ -115,4 +115,6 @@ def _state(document: Document) -> State | None:
 
 
 def _with(document: Document, state: State, entries: dict[str, Any]) -> Document:
-    return {**document, "entries": entries | {STATE: state}}
+    with_state = entries.copy()
+    with_state[STATE] = state
+    return {**document, "entries": with_state}

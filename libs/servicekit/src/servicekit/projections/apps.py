@@ -42,7 +42,7 @@ def _check_group(**_: Any) -> list[checks.CheckMessage]:
     from servicekit.projections.projecting import find_projection
 
     projection = find_projection()
-    if projection is None or projection.group is None:
+    if projection is None:
         return []
     messages = projection.group.check()
     handled_topics = {kind.topic for event_type, kind in KINDS.items() if event_type in projection.handlers}

@@ -1,6 +1,6 @@
 """Stores a document's part `entries` as a Valkey hash, so that an event costs the same however many entries there are.
 
-Handlers see the part as a dict of JSON values, which has only the entries that were asked for. Every change also writes the
+Handlers see the part as a mapping of JSON values, which has only the entries that were asked for. Every change also writes the
 document's own key, so a transaction that watches that key notices changed entries too.
 """
 
@@ -25,7 +25,7 @@ class EntryNotLoaded(RuntimeError):
 
 
 class CheckedEntries(MutableMapping[str, Any]):
-    """The entries that a handler gets with `strict_entries`. Any use of a key that was not loaded raises EntryNotLoaded."""
+    """The entries that a handler gets. Any use of a key that was not loaded raises EntryNotLoaded."""
 
     def __init__(self, entries: Mapping[str, Any], loaded_keys: set[str]) -> None:
         self.found, self._loaded_keys = dict(entries), loaded_keys

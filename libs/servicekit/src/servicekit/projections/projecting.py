@@ -5,7 +5,7 @@ This module does not import the Kafka client, so that processes that only read a
 """
 
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, replace
 
 from django.apps import apps
 from django.conf import settings
@@ -36,16 +36,16 @@ class DocumentProjection:
     - `handlers` maps each event type to a function that takes the subject's document and the event, and returns the new document.
       It must not modify its argument, and may be called more than once for an event. The types must be described in
       `servicekit.envelope.KINDS`.
-    - `group` gives the consumer its name and its topics. Without it, they are the setting GROUP and the handlers' topics.
+    - `group` gives the consumer its name and its topics.
     - `change` wraps a document in a `Change`, which adds its score in each sorted index that lists it.
     - `apart` names large fields that are stored under keys of their own. `tell` builds the update that live pages are sent.
     - `describe` returns what that update says about the event that caused it, in its field `event`.
     - `entry_keys` is for state that grows, such as a row for each comment. Keep that in the dict `document["entries"]`, beside
       at least one other part, and name here the keys that an event's handler reads or writes. Only those are loaded. The function
       is called again once they are, so one entry can lead to another. Like a handler, it may get an empty document.
+      A handler always finds a mapping under `entries`, which raises an error for a key that was not named here. It cannot iterate
+      over that mapping, and changes a `copy()` of it.
     - `lazy_entries` is for entries that only events need. A merge and the periodic comparison then load none of them.
-    - `strict_entries` raises an error when a handler uses an entry that `entry_keys` has not named. Otherwise it looks missing.
-      The handler then gets a mapping that it cannot iterate over, and changes a `copy()` of it.
     """
 
     shape: int
@@ -55,19 +55,21 @@ class DocumentProjection:
     tell: Tell | None = None
     describe: Callable[[Envelope], Mapping[str, str]] | None = None
     entry_keys: Callable[[Document, Envelope], Iterable[str]] | None = None
-    group: ConsumerGroup | None = None
+    _: KW_ONLY
+    group: ConsumerGroup
     lazy_entries: bool = False
-    strict_entries: bool = False
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.group, ConsumerGroup):
+            raise TypeError(f"`group` must be a ConsumerGroup(name, topics), found {self.group!r}")
 
     @property
     def group_name(self) -> str:
-        return str(settings.GROUP) if self.group is None else self.group.name
+        return self.group.name
 
     @property
     def topics(self) -> list[str]:
-        if self.group is not None:
-            return sorted(set(self.group.topics))
-        return sorted({KINDS[event_type].topic for event_type in self.handlers})
+        return sorted(set(self.group.topics))
 
     @property
     def partitions(self) -> list[Partition]:
@@ -109,7 +111,7 @@ class Projecting:
 
         def decide(document: Document | None) -> Change | None:
             with correlated(envelope.correlationid):
-                if entry_keys is not None and self._projection.strict_entries:
+                if entry_keys is not None:
                     checked = entries.with_checks(document or {}, entry_keys(document or {}, envelope))
                     after = entries.without_checks(handler(checked, envelope))
                 else:
