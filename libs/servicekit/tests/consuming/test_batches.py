@@ -26,7 +26,7 @@ from servicekit.consuming.progress import ReadingProgress
 from servicekit.consuming.retries import Retries, RetryPolicy
 from servicekit.correlation import current_id
 from servicekit.envelope import encode
-from servicekit.projections.projecting import DocumentProjection, Projecting
+from servicekit.projections.projecting import DocumentProjection
 from servicekit.projections.store import Change, ProjectionStore, connect
 from servicekit.runtime import crash_points
 from servicekit.telemetry import metrics
@@ -177,25 +177,6 @@ def test_poll_with_end_notices_takes_four_round_trips(valkey_server, name, diary
     assert len(requests) == 4  # WATCH, the documents, their entries, and the transaction.
     assert diary.has_all(events)
     assert member.progress._at_end == set(PARTITIONS)
-
-
-def test_subclasses_that_override_apply_see_every_event(valkey_server, name) -> None:
-    seen = []
-
-    class AuditedStore(ProjectionStore):
-        def apply(self, step, kind, aggregate_id, decide, event_ms):
-            seen.append(aggregate_id)
-            super().apply(step, kind, aggregate_id, decide, event_ms)
-
-    class Audited(Projecting):
-        def apply(self, step, envelope):
-            seen.append(envelope.subject)
-            super().apply(step, envelope)
-
-    plain, events, client = replace(JOURNAL, entry_keys=None), posts(), connect(valkey_server.url)
-    for projection in (plain.into(AuditedStore(client, name)), Audited(plain, ProjectionStore(client, f"{name}-2"))):
-        Member(projection).process(as_messages(records(events)))
-    assert seen == [event.subject for event in events] * 2
 
 
 def batch_sizes(projection, items):

@@ -11,14 +11,8 @@ import pytest
 from event_histories import posts
 from servicekit.consuming import ConsumerGroup, Step
 from servicekit.projections import Change, DocumentProjection, ProjectionStore, projecting
-from servicekit.projections.store import connect
 
 PARTITION = ("events", 0)
-
-
-class OverridingStore(ProjectionStore):
-    def apply(self, step, kind, aggregate_id, decide, event_ms):
-        super().apply(step, kind, aggregate_id, decide, event_ms)
 
 
 def event_at(offset, subject):
@@ -34,10 +28,19 @@ def addresses(store, *subjects):
     return [found.event for found in store.read("article", subjects).found]
 
 
-@pytest.mark.parametrize("store_class", [ProjectionStore, OverridingStore])
+def test_a_store_cannot_override_apply() -> None:
+    class Auditing:
+        def apply(self, *arguments):
+            pass
+
+    with pytest.raises(TypeError, match=r"Direct must not override `apply`.* move the code into the handlers"):
+        type("Direct", (ProjectionStore,), {"apply": Auditing.apply})
+    with pytest.raises(TypeError, match="Mixed must not override `apply`"):
+        type("Mixed", (Auditing, ProjectionStore), {})
+
+
 @pytest.mark.parametrize("offset", [8, None])
-def test_step_may_begin_with_a_gap(valkey_server, name, store_class, offset) -> None:
-    store = store_class(connect(valkey_server.url), name)
+def test_step_may_begin_with_a_gap(store, offset) -> None:
     bound_to(store).apply(Step(*PARTITION, 0, 9), event_at(offset, "7"))
     assert addresses(store, "7") == [(*PARTITION, 8)]
     assert store.positions([PARTITION]) == {PARTITION: 9}

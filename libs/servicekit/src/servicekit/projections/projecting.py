@@ -6,6 +6,7 @@ This module does not import the Kafka client, so that processes that only read a
 
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
+from typing import final
 
 from django.apps import apps
 from django.conf import settings
@@ -13,7 +14,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
 from servicekit.consuming.groups import ConsumerGroup
-from servicekit.consuming.positions import BatchRefused, Partition, Step
+from servicekit.consuming.positions import Partition, Step
 from servicekit.correlation import correlated
 from servicekit.envelope import KINDS, Envelope
 from servicekit.projections import entries
@@ -24,7 +25,6 @@ from servicekit.projections.writing import Effect
 
 Handler = Callable[[Document, Envelope], Document]
 """Returns the document after an event, given the one before it. For a subject's first event it gets an empty document."""
-_STORE_APPLY = ProjectionStore.apply
 
 
 @dataclass(frozen=True)
@@ -82,6 +82,7 @@ class DocumentProjection:
         return Projecting(self, store)
 
 
+@final
 class Projecting:
     """A `DocumentProjection` that is bound to a store. It implements `servicekit.consuming.Projection`."""
 
@@ -93,16 +94,10 @@ class Projecting:
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         """Apply one event, as a batch of one. `step` ends behind the event's record, and may begin with a gap."""
-        effect = self._effect(step, envelope)
-        if _overrides_apply(self.store):
-            self._apply_through_store(effect)
-        else:
-            self.store.writer.apply([step], [effect])
+        self.store.writer.apply([step], [self._effect(step, envelope)])
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         """Apply events that were read from Kafka, in their order and in one transaction. Each partition has one of `steps`."""
-        if type(self).apply is not Projecting.apply or _overrides_apply(self.store):
-            raise BatchRefused  # A subclass that overrides `apply` has to see every event.
         self.store.writer.apply(steps, [self._effect(_step_over(envelope), envelope) for envelope in envelopes])
 
     def _effect(self, step: Step, envelope: Envelope) -> Effect:
@@ -125,18 +120,6 @@ class Projecting:
             step = replace(step, event=self._projection.describe(envelope))
         aggregate = (KINDS[envelope.type].subject, envelope.subject)
         return Effect(aggregate, decide, step, int(envelope.time.timestamp() * 1000), needs)
-
-    def _apply_through_store(self, effect: Effect) -> None:
-        """Give the event to a store that overrides `apply`."""
-        assert effect.step is not None and effect.event_ms is not None
-        options = {} if effect.needs is None else {"needs": effect.needs}  # The override may lack this parameter.
-        kind, aggregate_id = effect.aggregate
-        self.store.apply(effect.step, kind, aggregate_id, effect.decide, effect.event_ms, **options)
-
-
-def _overrides_apply(store: ProjectionStore) -> bool:
-    """Return whether a subclass, a wrapper or a test has replaced the store's `apply`."""
-    return getattr(store.apply, "__func__", None) is not _STORE_APPLY
 
 
 def _step_over(envelope: Envelope) -> Step:
