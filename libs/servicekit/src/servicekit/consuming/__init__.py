@@ -11,6 +11,7 @@ To follow an event through the code, read `runner`, which polls, and `applying`,
 
 from typing import TYPE_CHECKING
 
+from servicekit.consuming import app_check  # noqa: F401 - it registers a system check
 from servicekit.exports import lazy_exports
 
 __all__ = [

@@ -21,6 +21,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from servicekit import checks
+from servicekit.consuming import app_check
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
 from servicekit.runtime.processes import CannotListen, make_worker, port_number
@@ -48,6 +49,7 @@ class Command(BaseCommand):
             parser.add_argument(f"--{part}-metrics", default="off", metavar="[HOST]:PORT", help=f"metrics of the {part}")
 
     def handle(self, *args: Any, **options: Any) -> None:
+        self.check(tags=[app_check.TAG])
         if settings.DEBUG:
             self.check(tags=[checks.TAG])
         use_pools()

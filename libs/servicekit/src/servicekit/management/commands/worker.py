@@ -11,6 +11,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
 from servicekit import checks, database_checks
+from servicekit.consuming import app_check
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
 from servicekit.runtime.processes import CannotListen, make_worker, port_number
@@ -29,6 +30,7 @@ class Command(BaseCommand):
         # With Django's default logging settings, the worker would log nothing.
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
         guard_against_crash_at_exit()  # Another project's manage.py has not called it.
+        self.check(tags=[app_check.TAG])
         if settings.DEBUG:
             self.check(tags=[checks.TAG])
         use_pools()
