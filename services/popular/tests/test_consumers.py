@@ -4,7 +4,6 @@
 """
 
 from copy import deepcopy
-from dataclasses import replace
 
 import pytest
 from board_cli.services import SERVICES
@@ -69,18 +68,6 @@ def test_consumer_uses_the_services_group_and_topics() -> None:
     assert make_consumer().name == "consumer of popular"
     assert configured_projection().topics == ["article-topic", "comment-topic"]
     assert configured_projection().topics == consumers.group.topics == list(SERVICES["popular"].reads)
-
-
-def make_projection():
-    return consumers.PROJECTION
-
-
-def test_the_setting_projection_takes_precedence_over_the_app(settings, monkeypatch) -> None:
-    settings.PROJECTION = f"{__name__}.make_projection"
-    assert configured_projection() is consumers.PROJECTION
-    other = replace(consumers.PROJECTION, shape=SHAPE + 1)
-    monkeypatch.setattr(consumers, "PROJECTION", other)
-    assert configured_projection() is other
 
 
 def test_a_handler_that_reads_an_entry_which_was_not_loaded_gets_an_error(feed, monkeypatch) -> None:

@@ -3,8 +3,6 @@
 `joined(id, name)` is the event of a new account.
 """
 
-from dataclasses import replace
-
 import pytest
 from event_histories import History, deliveries, histories, joined
 from hypothesis import HealthCheck, given
@@ -53,11 +51,3 @@ def test_consumer_uses_the_services_group_and_topics() -> None:
     assert make_consumer().name == "consumer of read-view"
     assert configured_projection().topics == ["article-topic", "comment-topic", "user-topic"]
     assert configured_projection().topics == consumers.group.topics
-
-
-def test_the_setting_projection_takes_precedence_over_the_app(settings, monkeypatch) -> None:
-    settings.PROJECTION = "read_view.projection.make_projection"
-    assert configured_projection() is consumers.PROJECTION
-    other = replace(consumers.PROJECTION, shape=SHAPE + 1)
-    monkeypatch.setattr(consumers, "PROJECTION", other)
-    assert configured_projection() is other

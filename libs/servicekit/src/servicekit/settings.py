@@ -133,8 +133,6 @@ KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", _FETCH_WAI
 KAFKA_COMMIT_INTERVAL_MS = environment.whole_number("BOARD_COMMIT_INTERVAL_MS", 2000, smallest=1, largest=10_000)
 VALKEY_URL = environment.valkey_url("VALKEY_URL", environment.DEFAULT_VALKEY_URL, "VALKEY_PASSWORD_FILE")
 
-# The dotted name of a function that returns a `DocumentProjection`, to use in place of the `projection` of an AppConfig.
-PROJECTION: str | None = None
 GROUP = ""
 """The name of the service's Kafka consumer group."""
 REBUILD: str | None = None

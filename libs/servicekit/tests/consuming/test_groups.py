@@ -49,7 +49,6 @@ def test_a_projection_needs_a_group() -> None:
         DocumentProjection(1, {}, Change, group=None)
 
 
-def test_a_service_without_a_projection_is_told_where_to_declare_it(settings) -> None:
-    settings.PROJECTION = None
+def test_a_service_without_a_projection_is_told_where_to_declare_it() -> None:
     with pytest.raises(ImproperlyConfigured, match="set `projection` of its AppConfig"):
         live_store()

@@ -11,7 +11,6 @@ from typing import final
 from django.apps import apps
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
-from django.utils.module_loading import import_string
 
 from servicekit.consuming.groups import ConsumerGroup
 from servicekit.consuming.positions import Partition, Step
@@ -130,10 +129,7 @@ def _step_over(envelope: Envelope) -> Step:
 
 
 def find_projection() -> DocumentProjection | None:
-    """Return the `projection` of an installed app, or None. The setting PROJECTION takes precedence."""
-    if settings.PROJECTION is not None:
-        named: DocumentProjection = import_string(settings.PROJECTION)()
-        return named
+    """Return the `projection` of an installed app, or None."""
     declared = (getattr(app, "projection", None) for app in apps.get_app_configs())
     return next((projection for projection in declared if isinstance(projection, DocumentProjection)), None)
 
