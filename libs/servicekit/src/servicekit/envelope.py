@@ -11,7 +11,7 @@ only the attributes that CloudEvents requires, so that events of other producers
 
 import json
 import uuid
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, cast
@@ -89,10 +89,6 @@ class Kind:
     # The first converts data of `versions[0]` to `versions[1]`, and so on. Decoding applies them.
     upcasters: tuple[Upcaster, ...] = ()
     declared_in: str = ""  # Where the fields of the data are declared, for the error that a publisher gets.
-
-    def __iter__(self) -> Iterator[int]:
-        """Iterate over the versions, for programs that treat an entry of `board_events.catalog.CATALOG` as a tuple of them."""
-        return iter(self.versions)
 
     @property
     def subject_field(self) -> str:

@@ -62,7 +62,6 @@ class Delivery:
     count: int  # How often the task was delivered in all, including this delivery.
     since: float = field(default_factory=time.monotonic)
     offload_key: bytes | None = None  # The key of its offloaded copy in the delayed topic. It is set before the copy is written.
-    renew_at: float = 0  # Unused; it is kept for callers that pass it.
 
 
 @dataclass(eq=False)

@@ -35,7 +35,7 @@ def run(arguments: argparse.Namespace, open_polls: OpenPolls, program: str) -> i
 
     Raises MonitorError, except with `--check`, where every error has an exit status that differs from that of trouble.
     """
-    if vars(arguments).get("check"):
+    if arguments.check:
         return _check(arguments, open_polls, program)
     request = Request.of(arguments)
     with _until_reader_leaves():
@@ -46,7 +46,7 @@ def run(arguments: argparse.Namespace, open_polls: OpenPolls, program: str) -> i
 def connect(arguments: argparse.Namespace, group_filter: GroupFilter) -> Polls:
     """Return the polls of the cluster that `--bootstrap-server` names. Raises CannotAsk, or MonitorError for bad options."""
     try:
-        target = checked_target(arguments.bootstrap_server, vars(arguments).get("command_config"))
+        target = checked_target(arguments.bootstrap_server, arguments.command_config)
     except Unreachable as error:
         raise CannotAsk(str(error)) from error
     except CannotConnect as error:

@@ -25,16 +25,14 @@ class Request:
     @classmethod
     def of(cls, arguments: argparse.Namespace) -> Self:
         """Read the options of `options.add_groups_options` and `add_cluster_options`. Raises MonitorError if they conflict."""
-        # A program that was written for an earlier release of the board passes only some of them.
-        options = vars(arguments)
-        group_id, seconds = options.get("group"), options.get("seconds")
-        patterns = GroupFilter.of(options.get("include", ()), options.get("ignore", ()))
+        group_id, seconds = arguments.group, arguments.seconds
+        patterns = GroupFilter.of(arguments.include, arguments.ignore)
         if group_id is not None and patterns != ALL_GROUPS:
             raise MonitorError("name one group, or choose several with --include and --ignore, but not both")
-        if seconds is not None and not options.get("check"):
+        if seconds is not None and not arguments.check:
             raise MonitorError("--seconds says how long --check watches; add --check")
-        check_seconds = (seconds or CHECK_SECONDS_DEFAULT) if options.get("check") else None
-        return cls(group_id, patterns, bool(options.get("watch")), bool(options.get("json")), check_seconds)
+        check_seconds = (seconds or CHECK_SECONDS_DEFAULT) if arguments.check else None
+        return cls(group_id, patterns, arguments.watch, arguments.json, check_seconds)
 
     @property
     def group_filter(self) -> GroupFilter:

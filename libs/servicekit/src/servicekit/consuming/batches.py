@@ -38,7 +38,6 @@ class Batch:
     positions: dict[Partition, int] = field(default_factory=dict)
     envelopes: list[Envelope] = field(default_factory=list)
     skipped: list[Message] = field(default_factory=list)
-    failed_count: int = 0  # Only released programs use this (`servicekit._retired.apply_batch`).
 
     def __len__(self) -> int:
         return len(self.envelopes) + len(self.skipped)

@@ -19,7 +19,6 @@ from django.db import Error, connection, connections
 from django.http import HttpRequest, JsonResponse
 from redis import RedisError
 
-from servicekit.runtime import worker_commands
 from servicekit.runtime.valkey import client_for
 
 log = logging.getLogger("servicekit.health")
@@ -127,9 +126,6 @@ def _handler(check: Callable[[], Problems], warnings: Callable[[], Problems]) ->
                 self._answer(503 if problems else 200, _report(problems) | ({"warnings": warned} if warned else {}))
             else:
                 self._answer(404, {"status": "only /livez and /readyz are served"})
-
-        def do_POST(self) -> None:
-            worker_commands.serve(self)
 
         def _answer(self, status: int, body: dict[str, object]) -> None:
             data = json.dumps(body).encode()

@@ -140,9 +140,3 @@ def test_long_subjects_are_hashed_and_share_their_order_with_unhashed_rows() -> 
     rows = rows_of(fitting, long, keys.for_column(long))
     assert [keys.for_order(row) for row in rows] == [fitting, *[keys.for_column(long)] * 2]
     assert len(keys.for_column(long)) == len("(hash)") + 40
-
-
-def test_a_producer_needs_only_produce_and_poll() -> None:
-    producer = Mock(spec=["produce", "poll"])
-    producer.poll.side_effect = lambda seconds: producer.produce.call_args.kwargs["on_delivery"](None, None)
-    assert Delivery(producer, rows_of("a")).advance()

@@ -76,7 +76,7 @@ class Delivery:
         if self._suspects and not self._in_flight:
             self._produce(self._suspects.popleft(), is_alone=True)
         in_flight_before = self._in_flight
-        if in_flight_before == 1 and hasattr(self._producer, "flush"):  # A caller's own producer may lack it.
+        if in_flight_before == 1:
             # No other record will join this one, and a flush sends it without waiting for `linger.ms`.
             self._producer.flush(POLL_SECONDS)
         if self._in_flight:
