@@ -152,7 +152,7 @@ class Node:
             responses.append(codec.decode(type(response), chosen, encoded))
 
         known = peers if peers is not None else []
-        asked = Asked(RequestContext(chosen, client_id, "127.0.0.1", listener, respond, is_peer=known.append), responses)
+        asked = Asked(RequestContext(chosen, client_id, "127.0.0.1", listener, respond, mark_as_peer=known.append), responses)
         data = b"".join(codec.encode(request, chosen))
 
         def take(reply: Any) -> None:

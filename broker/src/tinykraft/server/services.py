@@ -243,8 +243,8 @@ class RequestContext:
     listener_name: str
     respond: Callable[[Response], None]
     abandon: Callable[[], None] | None = None
-    # The connection's callback for `mark_as_peer`. It keeps its released name, because an alias would slow down every request.
-    is_peer: Callable[[int], None] = lambda node_id: None
+    # Records that the connection belongs to this node of the cluster, so that losing it alerts the failure detector.
+    mark_as_peer: Callable[[int], None] = lambda node_id: None
     # Set by a handler whose steps hold decompressed records: they wait for one of the `decoders`.
     decodes: bool = False
     principal: Principal = ANONYMOUS
@@ -261,10 +261,6 @@ class RequestContext:
     # The connection's timer, or None for a request without a connection. It holds one timeout, so a handler must cancel that
     # before it responds, and Produce, whose requests overlap, must not use it.
     timer: LazyTimer | None = None
-
-    def mark_as_peer(self, node_id: int) -> None:
-        """Record that the connection belongs to this node of the cluster, so that losing it alerts the failure detector."""
-        self.is_peer(node_id)
 
 
 class Deferred:
