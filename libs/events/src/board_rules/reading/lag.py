@@ -20,7 +20,7 @@ from servicekit.runtime.circuit_breaker import CircuitBreaker
 
 from board_rules.reading import mode
 
-log = logging.getLogger("board_rules.reading._lag")
+log = logging.getLogger(__name__)
 BEHIND_MS = 5000
 ARTICLE_SERVICE, COMMENT_SERVICE = "article", "comment"
 # Two requests with this timeout still end before the web service's request to the read model times out.

@@ -39,8 +39,7 @@ from servicekit.runtime import crash_points
 from servicekit.runtime.kafka_reader import is_end
 from servicekit.telemetry.events import processed_batch, processing
 
-log = logging.getLogger("servicekit.consuming.runner")
-_batch_log = logging.getLogger("servicekit.consuming.batches")
+log = logging.getLogger(__name__)
 # No record is at fault for these errors, so they count against no retries, and the consumer's loop deals with them.
 STORE_ERRORS = (PositionMoved, DependencyDown, NewerShape, StoreBroken)
 
@@ -61,7 +60,7 @@ def write_batch(projection: Projection, batch: Batch, positions: Mapping[Partiti
 def log_failed_batch(batch: Batch, error: Exception) -> None:
     """Log why the records of a batch are taken one by one, unless a handler or the store has asked for that."""
     if not isinstance(error, RetryLater | BatchRefused):
-        _batch_log.error("a batch of %d records has failed; they are taken one by one", len(batch), exc_info=error)
+        log.error("a batch of %d records has failed; they are taken one by one", len(batch), exc_info=error)
 
 
 class RecordProcessor:

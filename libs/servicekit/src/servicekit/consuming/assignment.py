@@ -23,7 +23,7 @@ from servicekit.consuming.positions import DependencyDown, Partition, PositionMo
 from servicekit.consuming.progress import ReadingProgress
 from servicekit.consuming.records import partition_of
 
-log = logging.getLogger("servicekit.consuming.runner")
+log = logging.getLogger(__name__)
 # During a rebalance, librdkafka pauses the partitions that a consumer keeps, and resumes them behind the last message that it has
 # returned. Before version 2.13.2 it took an end-of-partition notice for a record there, and so skipped one (pull request 5213).
 _SKIPS_AT_REBALANCE = [int(number) for number in re.findall("[0-9]+", str(__version__))] < [2, 13, 2]

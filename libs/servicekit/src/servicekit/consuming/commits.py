@@ -16,7 +16,7 @@ from servicekit.consuming.positions import Partition
 from servicekit.runtime.outages import is_kafka_outage
 from servicekit.runtime.project import commit_interval_ms
 
-log = logging.getLogger("servicekit.consuming.runner")
+log = logging.getLogger(__name__)
 # Timed work may run this much too early, because librdkafka counts whole milliseconds and so may end a poll before its timeout.
 EARLY_SECONDS = 0.01
 

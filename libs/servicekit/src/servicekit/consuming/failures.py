@@ -17,7 +17,7 @@ from servicekit.consuming.retries import Retries, RetryLater
 from servicekit.envelope import Envelope
 from servicekit.runtime import crash_points
 
-log = logging.getLogger("servicekit.consuming.runner")
+log = logging.getLogger(__name__)
 DEAD_IN_A_ROW_MAX = 20
 
 

@@ -15,7 +15,7 @@ from servicekit.consuming.records import partition_of
 from servicekit.consuming.stalls import StallWatch
 from servicekit.runtime.project import consumer_stall_seconds
 
-log = logging.getLogger("servicekit.consuming.runner")
+log = logging.getLogger(__name__)
 # How often the consumer reports its progress and, when idle, compares its positions with the stored ones.
 CHECK_SECONDS = 1.0
 _FROZEN_SECONDS = 5.0  # A longer gap between two reports means that the consumer was frozen or blocked.

@@ -14,7 +14,7 @@ from django.db import connections
 from servicekit.envelope import Envelope
 from servicekit.inbox.outages import close_broken_connections
 
-log = logging.getLogger("servicekit.inbox.handling")  # Projects may have configured this logger by its name.
+log = logging.getLogger(__name__)
 
 
 class CommitCallbacks:

@@ -17,7 +17,7 @@ from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey_errors import is_outage
 from servicekit.runtime.valkey_names import OUTBOX_WATERMARK
 
-log = logging.getLogger("servicekit.outbox._watermarks")
+log = logging.getLogger(__name__)
 # With the flag allow-oom the script may write while Valkey is full.
 _SET = """#!lua flags=allow-oom
 redis.call('SET', KEYS[1], ARGV[1])

@@ -35,7 +35,7 @@ from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.valkey_names import Note
 
-log = logging.getLogger("servicekit.consuming.comparing")
+log = logging.getLogger(__name__)
 PAGE_SIZE = 50  # How many ids one request to an owning service has.
 # The budget of a run. A round has two pages for each PAGE_SIZE aggregates: one of documents, one of the owning service's list.
 PAGES_MAX = 40

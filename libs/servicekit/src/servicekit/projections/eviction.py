@@ -26,7 +26,7 @@ from servicekit.projections.reads import Cutoff, Document
 from servicekit.projections.store import ProjectionStore, connect
 from servicekit.rest.problems import Unavailable
 
-log = logging.getLogger("servicekit.consuming.eviction")
+log = logging.getLogger(__name__)
 # Shares of `maxmemory`. Eviction begins at START and goes on down to STOP. From FULL on, Valkey may refuse any write.
 STOP, START, FULL = 0.8, 0.9, 0.98
 # How often the memory is checked while more than half of it is used, and otherwise.

@@ -23,7 +23,7 @@ from servicekit.projections.projecting import DocumentProjection, configured_pro
 from servicekit.projections.store import ProjectionStore
 from servicekit.projections.topic_watch import replaced_topics
 
-log = logging.getLogger("servicekit.consuming.rebuild")
+log = logging.getLogger(__name__)
 LOCK_SECONDS = 15.0  # The rebuild lock is extended after each poll. A killed worker blocks the next rebuild for this long.
 WAIT_SECONDS = 1800.0  # How long the rebuild after a republish waits for another rebuild to end.
 # The backoff between a worker's attempts. It is long, because each attempt reads the whole log.

@@ -19,7 +19,7 @@ from servicekit.projections.store import ProjectionStore
 from servicekit.runtime.periodic import Periodic
 from servicekit.runtime.valkey_names import Note
 
-log = logging.getLogger("servicekit.consuming.topic_watch")
+log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 5.0
 
 

@@ -17,7 +17,7 @@ from rest_framework.response import Response
 from servicekit.db.pooled import PoolExhausted
 from servicekit.runtime.outages import is_database_outage
 
-log = logging.getLogger("servicekit.problems")
+log = logging.getLogger(__name__)
 CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 1
 OVERLOADED = "the server is overloaded and has not handled the request, please try again"

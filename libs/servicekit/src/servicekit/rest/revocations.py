@@ -22,7 +22,7 @@ from servicekit.runtime.valkey import check_subscription, client_for
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
 from servicekit.runtime.valkey_names import REVOKED_TOKENS
 
-log = logging.getLogger("servicekit.revocations")
+log = logging.getLogger(__name__)
 # The interval between two checks of the list by the web service, and between two attempts to reach Valkey.
 INTERVAL_SECONDS = 3.0
 # Changes are published on a channel with the key's name. After this long without a message the list is read anyway.

@@ -25,7 +25,7 @@ from servicekit.runtime import debug_mode
 from servicekit.runtime.processes import STOP_TIMEOUT_SECONDS, bound
 from servicekit.runtime.project import service_name
 
-log = logging.getLogger("servicekit.processes")
+log = logging.getLogger(__name__)
 WEB_THREADS = 8
 WEB_CONNECTIONS_MAX = 500
 WEB_BACKLOG = 512

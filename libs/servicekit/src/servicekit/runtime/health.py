@@ -21,7 +21,7 @@ from redis import RedisError
 
 from servicekit.runtime.valkey import client_for
 
-log = logging.getLogger("servicekit.health")
+log = logging.getLogger(__name__)
 CHECK_TIMEOUT_SECONDS = 1.0
 Problems = dict[str, str]  # Problems by component; empty when healthy.
 

@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.acls import AclOperation, ResourceType
 
 from servicekit.runtime.project import bootstrap_servers
 
-log = logging.getLogger("servicekit.kafka_access")
+log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 30.0
 RETRY_SECONDS = 2.0
 

@@ -22,7 +22,7 @@ from servicekit.runtime.health import HealthServer, Problems, check_database
 from servicekit.runtime.kafka_config import client_file
 from servicekit.runtime.project import service_name
 
-log = logging.getLogger("servicekit.processes")
+log = logging.getLogger(__name__)
 STOP_TIMEOUT_SECONDS = 6.0
 _SIGNAL_CHECK_SECONDS = 1.0
 

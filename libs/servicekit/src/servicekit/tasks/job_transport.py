@@ -15,7 +15,7 @@ from kombu.utils.json import dumps
 from tinykraft_wire.client.closing import close_consumer
 from tinykraft_wire.client.delivery_reports import produce_and_wait
 
-log = logging.getLogger("servicekit.job_transport")
+log = logging.getLogger(__name__)
 
 
 class Channel(confluentkafka.Channel):

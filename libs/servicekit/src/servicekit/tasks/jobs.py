@@ -41,7 +41,7 @@ from servicekit.runtime.valkey_names import SCHEDULER_LEASE
 from servicekit.tasks import queues
 from servicekit.tasks.queues import queue
 
-log = logging.getLogger("servicekit.jobs")
+log = logging.getLogger(__name__)
 # After this time a shutdown is forced, because a client may hang on a dead broker. An interrupted task is delivered again.
 STOP_TIMEOUT_SECONDS = 3.0
 RETRY_SECONDS = 1.0  # The pause between two attempts to reach the cluster.

@@ -27,7 +27,7 @@ from servicekit.db.pooled import use_pools
 from servicekit.runtime.processes import CannotListen, make_worker, port_number
 from servicekit.telemetry.process import observed, readiness
 
-log = logging.getLogger("servicekit.processes")
+log = logging.getLogger(__name__)
 # SQLite keeps up to 2,000 kB of pages for each connection, and each thread has one. The operating system caches them too.
 SQLITE_CACHE_KB = 256
 

@@ -20,7 +20,7 @@ from servicekit.outbox.refusals import NO_HISTORY, OF_EVENT, OF_TOPIC, of_except
 from servicekit.outbox.sending.partitioning import HistoryMissing
 from servicekit.telemetry.events import SendSpan
 
-log = logging.getLogger("servicekit.outbox.delivery")
+log = logging.getLogger(__name__)
 POLL_SECONDS = 0.05
 # The rows of one topic and key that are not acknowledged yet, oldest first.
 Rows = deque[OutboxEvent]

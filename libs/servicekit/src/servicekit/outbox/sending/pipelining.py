@@ -27,7 +27,7 @@ from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.sending.delivery import POLL_SECONDS, Delivery, Rows
 from servicekit.outbox.sending.relay_positions import RelayPositions
 
-log = logging.getLogger("servicekit.outbox._pipelining")
+log = logging.getLogger(__name__)
 _FALLBACK = "the events of a hot key could not be sent together, and go one at a time: %s"
 _PURGES_MAX = 10
 _RETRIES_MAX = 2**31 - 1

@@ -46,7 +46,7 @@ from servicekit.runtime import crash_points, kafka_config
 from servicekit.runtime.outages import log_failure
 from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
 
-log = logging.getLogger("servicekit.outbox.relay")
+log = logging.getLogger(__name__)
 # How long a batch waits for its next delivery report, and how long it may still take once the worker is stopping.
 FLUSH_SECONDS = 30.0
 STOP_FLUSH_SECONDS = 1.0

@@ -10,7 +10,7 @@ from django.db import connections
 
 from servicekit.outbox import databases
 
-log = logging.getLogger("servicekit.outbox.relay")
+log = logging.getLogger(__name__)
 # How long the relay keeps a database connection whose CONN_MAX_AGE is 0.
 CONNECTION_SECONDS = 300.0
 

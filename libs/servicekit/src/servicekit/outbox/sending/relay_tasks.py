@@ -17,7 +17,7 @@ from servicekit.outbox.sending.delivery import Delivery
 from servicekit.outbox.sending.relay_rows import RelayRows
 from servicekit.outbox.sending.task_sender import TaskSender
 
-log = logging.getLogger("servicekit.outbox.relay")
+log = logging.getLogger(__name__)
 
 
 class RelayTasks:

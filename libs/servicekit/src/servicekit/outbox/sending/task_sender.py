@@ -19,8 +19,7 @@ from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.refusals import TASK_NOT_SENT
 from servicekit.outbox.sending.delivery import Delivery
 
-log = logging.getLogger("servicekit.outbox.task_sender")
-_tasks_log = logging.getLogger("servicekit.outbox.tasks")
+log = logging.getLogger(__name__)
 # A task whose sending takes longer is shown as refused until the call returns.
 STALLED_SECONDS = 10.0
 # A batch with a failure stops once it has run this long, so that new tasks do not wait behind many that fail slowly.
@@ -36,7 +35,7 @@ def send(rows: Sequence[OutboxEvent], delivery: Delivery) -> None:
             task_messages.send(bytes(row.value), row.key, is_service=tasks.is_service())
         except refusals.BrokerFailed as error:
             if row.refusal != refusals.TASK_NOT_SENT:
-                _tasks_log.warning("the task %s waits in the outbox: %s", row.key, error)
+                log.warning("the task %s waits in the outbox: %s", row.key, error)
             delivery.refused[row] = refusals.TASK_NOT_SENT
         # The project's code runs here: its modules, routers, serializers and signal receivers.
         except (Exception, SystemExit) as error:  # noqa: BLE001

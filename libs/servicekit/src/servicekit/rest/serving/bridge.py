@@ -25,7 +25,7 @@ from servicekit.runtime.elastic_threads import ElasticThreads
 from servicekit.telemetry.middleware import count_request
 
 _T = TypeVar("_T")
-log = logging.getLogger("servicekit.processes")
+log = logging.getLogger(__name__)
 CLIENT_SECONDS = 120.0  # How long a client may take to send its body.
 MEMORY_BYTES_MAX = 512 << 10  # A larger body waits in a temporary file.
 # These describe one connection, and not the message (RFC 9110, 7.6.1).

@@ -22,7 +22,7 @@ from servicekit.runtime.outages import is_permanent, log_failure
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.tables import Publisher, configured_publisher
 
-log = logging.getLogger("servicekit.republishing.watch")
+log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 5.0
 # The interval while no fault is known and nobody checks /readyz. An examination costs two requests for each partition, and the
 # relay itself notices at once if its events land at offsets that were taken.
