@@ -5,8 +5,7 @@ directories, so that sessions and pytest-xdist workers do not collide. pytest ke
 those of `tmp_path`. `mend()` undoes the failures that a test has caused, such as a stopped broker. See docs/testing.md.
 
 Invariant: the plugin never keeps a session from starting. It lives outside the package, imports nothing but pytest until a
-fixture is used, and its option and ini setting have the name of the distribution, which no other plugin takes. Their
-aliases `--kafka-setting` and `kafka_settings` are left out if another plugin or a conftest.py defines the same names.
+fixture is used, and its option and ini setting have the name of the distribution, which no other plugin takes.
 """
 
 from __future__ import annotations
@@ -21,8 +20,9 @@ if TYPE_CHECKING:
     from tinykraft.testing import BrokerProcess, ClientSettings, Cluster, Faults, Security
 
 SETTINGS = "tinykraft_settings"
-SETTINGS_ALIAS, OPTION_ALIAS = "kafka_settings", "--kafka-setting"
-INI_NAMES = pytest.StashKey[list[str]]()  # The ini settings that this plugin has registered in this session.
+# The fixture's name is no ini setting. pytest would only warn about it, and the brokers would run without those settings.
+WRONG_SETTINGS = "kafka_settings"
+REFUSES_WRONG_SETTINGS = pytest.StashKey[bool]()
 CLUSTER_BROKERS = 3
 # A topic's name has 249 characters at most; the rest is for the number behind the test's name.
 NAME_CHARACTERS = 200
@@ -45,21 +45,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Parser) -> None:
-    """Register the aliases after all other plugins. An alias is free if pytest rejects a trial use of it as unknown."""
+    """Register WRONG_SETTINGS, so that the fixture can read and refuse it, unless another plugin or a conftest.py has it."""
     try:
-        early_config.getini(SETTINGS_ALIAS)
+        early_config.getini(WRONG_SETTINGS)
     except (TypeError, ValueError) as error:
         if "unknown configuration value" in str(error):
-            parser.addini(SETTINGS_ALIAS, f"an alias of {SETTINGS}", type="linelist", default=[])
-            early_config.stash[INI_NAMES] = [SETTINGS_ALIAS, SETTINGS]
-    try:
-        _, unknown = parser.parse_known_and_unknown_args([OPTION_ALIAS, "name=value"])
-    except pytest.UsageError:
-        return
-    if OPTION_ALIAS in unknown:
-        parser.getgroup("tinykraft").addoption(
-            OPTION_ALIAS, action="append", dest="tinykraft_setting", metavar="NAME=VALUE", help="an alias of --tinykraft-setting"
-        )
+            parser.addini(WRONG_SETTINGS, f"refused; use {SETTINGS}", type="linelist", default=[])
+            early_config.stash[REFUSES_WRONG_SETTINGS] = True
 
 
 @pytest.fixture(scope="session")
@@ -68,9 +60,10 @@ def kafka_settings(pytestconfig: pytest.Config) -> dict[str, str]:
 
     Override it in a conftest.py to compute them.
     """
+    if REFUSES_WRONG_SETTINGS in pytestconfig.stash and pytestconfig.getini(WRONG_SETTINGS):
+        raise pytest.UsageError(f"{WRONG_SETTINGS} is not an ini setting; rename it to {SETTINGS}")
     settings = {}
-    lines = [line for name in pytestconfig.stash.get(INI_NAMES, [SETTINGS]) for line in pytestconfig.getini(name)]
-    for line in [*lines, *pytestconfig.getoption("--tinykraft-setting")]:
+    for line in [*pytestconfig.getini(SETTINGS), *pytestconfig.getoption("--tinykraft-setting")]:
         name, separator, value = line.partition("=")
         if not separator or not name.strip():
             raise pytest.UsageError(f"{SETTINGS} and --tinykraft-setting take name=value, not {line!r}")

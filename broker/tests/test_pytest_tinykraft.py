@@ -236,29 +236,17 @@ def test_settings_come_from_the_ini_file_and_the_command_line(pytester: pytest.P
 
 
 @pytest.mark.full
-def test_the_option_and_the_ini_setting_have_aliases(pytester: pytest.Pytester) -> None:
-    """`--kafka-setting` is an alias of `--tinykraft-setting`, and `kafka_settings` of the ini setting `tinykraft_settings`."""
-    pytester.makeini("[pytest]\nkafka_settings =\n    a=1\n    b=1\ntinykraft_settings = b=2\n")
-    pytester.makepyfile("def test_settings(kafka_settings):\n    assert kafka_settings == dict(a='1', b='2', c='4', d='5')")
-    options = ("--tinykraft-setting", "c=3", "--kafka-setting", "c=4", "--kafka-setting=d=5")
-    run(pytester, "--strict-config", *options).assert_outcomes(passed=1)
+def test_the_name_of_the_fixture_is_refused_as_an_ini_setting_and_as_an_option(pytester: pytest.Pytester) -> None:
+    pytester.makeini("[pytest]\nkafka_settings = num.partitions=3\n")
+    pytester.makepyfile("def test_broker(kafka_broker):\n    pass\ndef test_other():\n    pass")
+    result = run(pytester)
+    result.assert_outcomes(errors=1, passed=1)
+    result.stdout.fnmatch_lines(["*kafka_settings is not an ini setting; rename it to tinykraft_settings*"])
+    run(pytester, "--kafka-setting=num.partitions=3").stderr.fnmatch_lines(["*unrecognized arguments: --kafka-setting=*"])
 
 
 @pytest.mark.full
-def test_project_options_with_the_same_names_win_over_the_aliases(pytester: pytest.Pytester) -> None:
-    pytester.makeini("[pytest]\nkafka_settings = theirs\n")
-    pytester.makeconftest(
-        "def pytest_addoption(parser):\n    parser.addoption('--kafka-setting')\n    parser.addini('kafka_settings', '')"
-    )
-    pytester.makepyfile(
-        "def test_own(kafka_settings, pytestconfig):\n"
-        "    assert (kafka_settings, pytestconfig.getoption('--kafka-setting')) == ({}, 'theirs')"
-    )
-    run(pytester, "--kafka-setting", "theirs").assert_outcomes(passed=1)
-
-
-@pytest.mark.full
-def test_plugin_ignores_a_projects_own_ini_setting_named_like_the_alias(pytester: pytest.Pytester) -> None:
+def test_plugin_ignores_a_projects_own_ini_setting_named_like_the_fixture(pytester: pytest.Pytester) -> None:
     pytester.makeconftest("def pytest_addoption(parser):\n    parser.addini('kafka_settings', '', type='linelist')")
     pytester.makeini("[pytest]\nkafka_settings =\n    acks all\n    linger=5")
     pytester.makepyfile("def test_own(kafka_settings):\n    assert kafka_settings == {}")
