@@ -108,8 +108,14 @@ def test_each_program_prints_that_version(program: str) -> None:
 def test_servicekit_carries_the_transport_and_needs_celery_only_with_its_extra() -> None:
     bundle = collect(ROOT / "libs/servicekit")
     assert "tinykraft_celery/transport.py" in bundle.files
-    assert "board_rules/mentions.py" in bundle.files  # released as servicekit.mentions
     assert not {"celery", "kombu"} & {Requirement(text).name for text in bundle.requirements}
+
+
+@pytest.mark.parametrize(
+    ("member", "packages"), [("libs/servicekit", {"tinykraft_celery", "tinykraft_wire"}), ("libs/lessons", set())]
+)
+def test_library_carries_only_the_packages_that_it_imports(member: str, packages: set[str]) -> None:
+    assert {name.partition("/")[0] for name in collect(ROOT / member).files} == packages
 
 
 @pytest.mark.parametrize("newest_allowed", ["4.6.0", "5.2.1", "5.3.1"], ids=["celery 5.3.4", "celery 5.5.3", "celery 5.4.0"])
