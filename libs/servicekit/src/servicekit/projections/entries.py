@@ -57,9 +57,17 @@ class CheckedEntries(MutableMapping[str, Any]):
         return CheckedEntries(self.found, self._loaded_keys)
 
 
+class _EmptyDocument(dict[str, Any]):
+    """An empty document with its `CheckedEntries`. It is false, so that `if not document` finds a subject's first event."""
+
+    def __bool__(self) -> bool:
+        return False
+
+
 def with_checks(document: Document, loaded_keys: Iterable[str]) -> Document:
     """Return a copy of the document whose entries are `CheckedEntries`."""
-    return {**document, PART: CheckedEntries(document.get(PART, {}), set(loaded_keys))}
+    checked = {**document, PART: CheckedEntries(document.get(PART, {}), set(loaded_keys))}
+    return checked if document else _EmptyDocument(checked)
 
 
 def without_checks(document: Document) -> Document:
