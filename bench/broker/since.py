@@ -44,7 +44,7 @@ TIMEOUT_SECONDS = 60.0
 # Runs `tinykraft start`. SIGUSR1 starts cProfile, and the next SIGUSR1 prints the number of function calls.
 COUNTING_BROKER = """
 import cProfile, signal, sys
-from tinykraft.cli import start
+from tinykraft.cli import main
 
 profiles = []
 
@@ -57,9 +57,9 @@ def switch(*_):
         print("counting", flush=True)
         profiles[0].enable()
 
-assert start.__file__.startswith(sys.argv[1]), f"this is the code of {start.__file__}"
+assert main.__file__.startswith(sys.argv[1]), f"this is the code of {main.__file__}"
 signal.signal(signal.SIGUSR1, switch)
-start.main(sys.argv[2:])
+main.main(["start", *sys.argv[2:]])
 """
 console = Console(highlight=False, markup=False)
 SendRequest = Callable[[Connection], None]

@@ -14,12 +14,12 @@ SOURCES = ("broker/src", "libs/wire/src")
 # In place of the earlier commit's program for tests, which takes its settings in another way than today's `Cluster` gives them.
 START = f"""
 import json, os, sys
-from tinykraft.cli import start
+from tinykraft.cli import main
 
 # The earliest releases refuse a setting that they do not know.
 unknown = {(RECORD_VALIDATION, STRICT_REQUESTS)}
 settings = [setting for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"]) if not setting.startswith(unknown)]
-sys.exit(start.main([f"--override={{setting}}" for setting in settings]))
+sys.exit(main.main(["start", *(f"--override={{setting}}" for setting in settings)]))
 """
 Earlier = Callable[[], AbstractContextManager[object]]
 

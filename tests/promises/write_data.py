@@ -173,9 +173,10 @@ def keep_mail_waiting(services: Services, story: Json) -> None:
 def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
     """Run the release's `./board up` on `data`, and use it."""
     python, board = python_of(checkout), EmbeddedBoard(data)
+    package = "board_cli" if (checkout / "cli/src/board_cli").exists() else "demo"
 
     def run(command: str, *arguments: str) -> None:
-        words = [python, "-m", "demo", command, "--data", data, *arguments]
+        words = [python, "-m", package, command, "--data", data, *arguments]
         environment = {"PATH": os.environ["PATH"], "BOARD_BACKUPS": "off", **MailServer().environment, **NO_LIMITS}
         subprocess.run(words, cwd=data, env=environment, check=True)
 
