@@ -60,7 +60,7 @@ def parts(last: Release) -> list[Part]:
         Part("separate-hosts", "hosts", "test_with_fsync_a_power_cut_of_all_nodes_loses_nothing"),
         Part("year", "year", "test_board_behaves_as_documented_across_a_change_of_the_clocks"),
         Part("newest-python", "python", "test_the_quick_tier_passes_on_the_newest_python"),
-        Part("upgrade-brokers", "crash", f"test_a_cluster_of_two_releases_replicates_and_moves_replicas[{last.name}]"),
+        Part("upgrade-brokers", "crash", "test_a_cluster_of_two_releases_replicates_and_moves_replicas"),
         Part("upgrade-data", "promises", f"test_a_data_directory_opens[{stored}]"),
         Part("upgrade-compose", "compose", "test_post_written_by_the_last_release_survives_the_upgrade"),
         Part("kubernetes", "kubernetes", "test_helm_test_passes_on_both_replicas_and_the_purge_job_erases_its_post"),

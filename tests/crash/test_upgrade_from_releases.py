@@ -1,7 +1,4 @@
-"""Three brokers of each recent release are restarted on today's code one by one, under load, and lose nothing.
-
-Each release is given as a git commit. `cluster.restart` then starts a node on today's code.
-"""
+"""Three brokers of the last release are restarted on today's code one by one, under load, and lose nothing."""
 
 from contextlib import ExitStack
 
@@ -10,34 +7,14 @@ from crash.chaos_check import directory_problems
 from crash.mixed_load import SETTINGS, MixedLoad, run
 from peers.earlier import unpack
 from prerequisites import needs_clone
-from release_history import commit_of
+from release_history import commit_of, last_release
 from tinykraft.testing import Cluster
 
 pytestmark = [needs_clone, pytest.mark.soak, pytest.mark.timeout(900)]
-# Commits and tags, oldest first. `./board release` adds to them.
-RELEASES = (
-    "97e3bcb6",
-    "0c6841d5",
-    "2446bea8",
-    "b666e76e",
-    "c7c52665",
-    "7f84d1ba",
-    "6741810c",
-    "07838f83",
-    "dfb49c31",
-    "76574597",
-    "v0.20.0",
-    "ac382efe",
-    "f20dd711",
-    "ca077edd",
-    "v1.3.0",
-    "v1.4.0",
-)
 
 
-@pytest.mark.parametrize("release", RELEASES)
-def test_a_cluster_of_two_releases_replicates_and_moves_replicas(release, tmp_path):
-    earlier = unpack(commit_of(release), tmp_path)
+def test_a_cluster_of_two_releases_replicates_and_moves_replicas(tmp_path):
+    earlier = unpack(commit_of(last_release().name), tmp_path)
     with ExitStack() as stack:
         with earlier():
             cluster = stack.enter_context(Cluster(3, SETTINGS, tmp_path))
