@@ -1,7 +1,7 @@
-"""`./board release`: sets the version, records what the release promises, commits, and creates the tag. It pushes nothing.
+"""`./board release`: sets the version, stores what later releases are tested against, commits, and creates the tag.
 
-A commit cannot contain its own hash, so the snapshots and lists name a release by its tag. `release_history` finds its
-commit without that tag. A release that is recorded afterwards is named by its commit.
+It pushes nothing. A commit cannot contain its own hash, so the table of versions names a release by its tag.
+`release_history` finds its commit without that tag.
 
 All new texts are computed before the first is written, and a later failure restores the files. No third-party package is
 imported, so that `--help` works before installation.
@@ -13,21 +13,19 @@ import os
 import re
 import shlex
 import signal
-import site
 import subprocess
 import sys
-import tempfile
 import tomllib
-import venv
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import release_gate
-from release_history import ROW, TESTDATA, UPGRADING, commit_of, releases
+from release_history import ROW, SUBJECT, UPGRADING, commit_of, releases
 
 ROOT = Path(__file__).resolve().parents[1]
 TIMEOUT_SECONDS = 15 * 60
+TESTDATA = "tests/promises/testdata"
 NUMBER = r"(?:0|[1-9][0-9]*)"
 # Maps a git pathspec to the text that stands before the version in those files.
 VERSION_PLACES = {
@@ -37,8 +35,6 @@ VERSION_PLACES = {
     "docker-compose.yml": r'tags: \["board[^/]*/[\w-]+:',
     "deploy/compose/*.yml": r'tags: \["board[^/]*/[\w-]+:',
 }
-# Each of these files has a tuple RELEASES with one name on each line, oldest first.
-RELEASE_LISTS = ("tests/promises/surface.py", "tests/crash/test_upgrade_from_releases.py")
 
 # Maps a path in the checkout to its new text.
 Texts = dict[str, str]
@@ -66,8 +62,11 @@ def read(path: str) -> str:
     return (ROOT / path).read_text("utf-8")
 
 
-def version_at(commit: str) -> str:
-    return str(tomllib.loads(run("git", "show", f"{commit}:pyproject.toml"))["project"]["version"])
+def run_promises(module: str, *arguments: str | Path) -> str:
+    """Run a program of tests/promises, and return its output."""
+    return run(
+        sys.executable, "-m", f"promises.{module}", *arguments, PYTHONPATH=f"{ROOT}/tests:{ROOT}/tests/support:{ROOT}/tools"
+    )
 
 
 def require_higher(version: str, earlier: str, which: str) -> None:
@@ -78,16 +77,6 @@ def require_higher(version: str, earlier: str, which: str) -> None:
 def require_committed() -> None:
     if uncommitted := run("git", "status", "--porcelain", "--untracked-files=normal"):
         raise ReleaseError(f"commit or remove these changes first:\n{uncommitted.rstrip()}")
-
-
-def require_ready(version: str) -> None:
-    """Refuse a malformed version, uncommitted work, and a version that does not follow those with a snapshot."""
-    if not re.fullmatch(rf"{NUMBER}\.{NUMBER}\.{NUMBER}", version):
-        raise ReleaseError(f"{version!r} is not allowed as a version; three numbers are, such as 1.2.0")
-    require_committed()
-    for row in ROW.finditer(read(UPGRADING)):
-        if (ROOT / TESTDATA / f"surface-{row['name']}.json").exists():
-            require_higher(version, row["version"], "which is already released")
 
 
 def changelog_section(version: str) -> str:
@@ -109,52 +98,25 @@ def with_version(current: str, version: str) -> Texts:
     return texts
 
 
-def with_release(version: str, name: str) -> Texts:
-    """Return the files that list the releases, with this one added. If the table has a row for it, that keeps its data format."""
+def with_release(version: str) -> Texts:
+    """Return the page with this release in its table of versions. If the table has a row for it, that keeps its data format."""
     page = read(UPGRADING)
     newest = ROW.search(page)
     if newest is None:
         raise ReleaseError(f"{UPGRADING} has no table of versions with rows like '| 1.2.0 | `v1.2.0` | 14 |'")
     if newest["version"] == version:
-        row, rest = f"| {version} | `{name}` | {newest['cell']} |", page[newest.end() :]
+        row, rest = f"| {version} | `v{version}` | {newest['cell']} |", page[newest.end() :]
     else:
         require_higher(version, newest["version"], f"the first row of the table in {UPGRADING}")
-        row, rest = f"| {version} | `{name}` | {newest['format']} |\n", page[newest.start() :]
-    texts = {UPGRADING: page[: newest.start()] + row + rest}
-    for path in RELEASE_LISTS:
-        texts[path], count = re.subn(r'(?m)^(RELEASES = \(\n(?:    ".*\n)+)\)', rf'\1    "{name}",\n)', read(path))
-        if count != 1:
-            raise ReleaseError(f"{path} needs a tuple RELEASES with one name on each line")
-    return texts
+        row, rest = f"| {version} | `v{version}` | {newest['format']} |\n", page[newest.start() :]
+    return {UPGRADING: page[: newest.start()] + row + rest}
 
 
-def snapshots(checkout: Path, python: Path, version: str, name: str) -> Texts:
-    """Return the checkout's snapshots: its surface, its names, and its events' schemas unless an equal copy is frozen."""
-    print(f"taking the snapshots of {version}", flush=True)
-    texts = {
-        f"{TESTDATA}/{kind}-{name}.json": run(sys.executable, f"tests/promises/{kind}.py", checkout, python)
-        for kind in ("surface", "names")
-    }
-    schemas = run(python, checkout / "libs/events/tests/test_compatibility.py")
+def frozen_schemas(version: str) -> Texts:
+    """Return a copy of the events' schemas, or nothing if an earlier release has frozen an equal one."""
+    schemas = run(sys.executable, "libs/events/tests/test_compatibility.py")
     frozen = [json.loads(path.read_bytes()) for path in ROOT.glob("libs/events/tests/released/*.json")]
-    if json.loads(schemas) not in frozen:
-        texts[f"libs/events/tests/released/{version}.json"] = schemas
-    return texts
-
-
-@contextmanager
-def exported(commit: str) -> Iterator[tuple[Path, Path]]:
-    """Yield a copy of the commit, and an interpreter that imports its code and the third-party packages of this environment."""
-    with tempfile.TemporaryDirectory() as directory:
-        checkout = Path(directory).resolve()
-        run("git", "archive", "--output", checkout / "commit.tar", commit)
-        run("tar", "-x", "-f", checkout / "commit.tar", "-C", checkout)
-        venv.create(checkout / ".venv", symlinks=True)
-        (packages,) = checkout.glob(".venv/lib/python*/site-packages")
-        # Python reads no .pth file in a directory that one names, so today's sources stay off the path.
-        paths = [*checkout.glob("*/src"), *checkout.glob("*/*/src"), *site.getsitepackages()]
-        (packages / "release.pth").write_text("".join(f"{path}\n" for path in paths), "utf-8")
-        yield checkout, checkout / ".venv/bin/python"
+    return {} if json.loads(schemas) in frozen else {f"libs/events/tests/released/{version}.json": schemas}
 
 
 @contextmanager
@@ -181,7 +143,7 @@ def commit_files(texts: Texts, written: list[str], message: str) -> None:
 
 def write_fixture(data_format: str) -> None:
     print(f"writing the fixture of data format {data_format}; this runs a board, and PostgreSQL", flush=True)
-    run(sys.executable, "-m", "promises.write_data", ROOT, data_format, PYTHONPATH=f"{ROOT}/tests:{ROOT}/tests/support")
+    run_promises("write_data", ROOT, data_format)
 
 
 def create_tag(version: str, notes: str, commit: str) -> None:
@@ -190,41 +152,26 @@ def create_tag(version: str, notes: str, commit: str) -> None:
 
 
 def release(version: str) -> None:
-    tag, current = f"v{version}", version_at("HEAD")
+    if not re.fullmatch(rf"{NUMBER}\.{NUMBER}\.{NUMBER}", version):
+        raise ReleaseError(f"{version!r} is not allowed as a version; three numbers are, such as 1.2.0")
+    require_committed()
+    tag, current = f"v{version}", tomllib.loads(read("pyproject.toml"))["project"]["version"]
     require_higher(version, current, "the version of this checkout")
     notes = changelog_section(version)
     if run("git", "tag", "--list", tag):
         raise ReleaseError(f"the tag {tag} exists; choose another version, or delete the tag if it was never pushed")
-    texts = with_version(current, version) | with_release(version, tag)
-    texts |= snapshots(ROOT, Path(sys.executable), version, tag)
+    texts = with_version(current, version) | with_release(version) | frozen_schemas(version)
+    # This fails if the API has a break that the changelog does not name, which the new document would hide.
+    texts[f"{TESTDATA}/openapi.json"] = run_promises("public_api")
     data_format = next(ROW.finditer(texts[UPGRADING]))["format"]
     is_new = not (ROOT / TESTDATA / f"format-{data_format}.json").exists()
     fixture = [f"{TESTDATA}/format-{data_format}{suffix}" for suffix in (".json", ".tar.xz")] if is_new else []
     with undone_on_failure([*texts, *fixture]):
         if is_new:
             write_fixture(data_format)
-        commit_files(
-            texts, fixture, f"release: Set the version to {version}.\n\nLater releases are tested against its snapshots."
-        )
+        commit_files(texts, fixture, f"{SUBJECT.format(version)}\n\nThe next release is tested against its docs and its API.")
         create_tag(version, notes, "HEAD")
     print(f"committed and tagged {tag}, with data format {data_format}; before you publish it, run ./board release --gate")
-
-
-def record(version: str, commit: str) -> None:
-    try:
-        name = run("git", "rev-parse", "--verify", "--short=8", "--end-of-options", f"{commit}^{{commit}}").strip()
-        run("git", "merge-base", "--is-ancestor", name, "HEAD")
-    except ReleaseError:
-        raise ReleaseError(f"{commit!r} is not a commit in the history of this branch") from None
-    if (stated := version_at(name)) != version:
-        raise ReleaseError(f"{name} has the version {stated}, not {version}")
-    changelog_section(version)
-    texts = with_release(version, name)
-    with exported(name) as (checkout, python):
-        texts |= snapshots(checkout, python, version, name)
-    with undone_on_failure([*texts]):
-        commit_files(texts, [], f"release: Record {name} as {version}.\n\nLater releases are tested against its snapshots.")
-    print(f"recorded {name} as {version}, and committed that")
 
 
 def create_missing_tags() -> None:
@@ -263,7 +210,7 @@ def gate() -> int:
 def parse(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board release",
-        description="Set the version, write the snapshots and the fixture of a new data format, commit, and create the tag.",
+        description="Set the version, store the API and the fixture of a new data format, commit, and create the tag.",
         epilog="First commit the version's section in CHANGELOG.md. See docs/releasing.md.",
     )
     action = parser.add_mutually_exclusive_group(required=True)
@@ -271,11 +218,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
     action.add_argument("--gate", action="store_true", help="run the tests that a release must pass, in a clone of this commit")
     action.add_argument("--pins", action="store_true", help="list the pins that have a newer release, as the gate does")
     action.add_argument("--tags", action="store_true", help="create the missing tags of all releases from the history")
-    parser.add_argument("--record", metavar="COMMIT", help="only add the snapshots of a commit that was released as VERSION")
-    options = parser.parse_args(argv)
-    if options.record is not None and options.version is None:
-        parser.error("--record needs a VERSION")
-    return options
+    return parser.parse_args(argv)
 
 
 def main(argv: list[str]) -> int:
@@ -288,8 +231,7 @@ def main(argv: list[str]) -> int:
         if options.tags:
             create_missing_tags()
             return 0
-        require_ready(options.version)
-        release(options.version) if options.record is None else record(options.version, options.record)
+        release(options.version)
     except (ReleaseError, LookupError, subprocess.SubprocessError) as error:
         print(f"board: {error}\nNothing was changed.", file=sys.stderr)
         return 1

@@ -7,8 +7,9 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 GIT_TIMEOUT_SECONDS = 60
-TESTDATA = "tests/promises/testdata"
 UPGRADING = "docs/upgrading.md"
+# The subject of the commit that `./board release` makes for a version.
+SUBJECT = "release: Set the version to {}."
 # A row of the table of versions.
 ROW = re.compile(
     r"""
@@ -44,13 +45,13 @@ def releases(root: Path = ROOT) -> list[Release]:
 def commit_of(name: str, root: Path = ROOT) -> str:
     """Return the full hash for a release's name. Raises LookupError if the history lacks it.
 
-    A tag's name stands for the commit that added the release's snapshot, or for the latest one if the release was repeated.
+    A tag's name stands for the commit with the release's SUBJECT, or for the latest one if the release was repeated.
     """
-    # The oldest commit of a shallow clone seems to have added every file.
     if _git(root, "rev-parse", "--is-shallow-repository") == "true":
         raise LookupError("this clone has only a part of the history; run git fetch --unshallow")
     if name.startswith("v"):
-        commit = _git(root, "log", "-1", "--format=%H", "--diff-filter=A", "--", f"{TESTDATA}/surface-{name}.json")
+        subject = SUBJECT.format(name.removeprefix("v"))
+        commit = _git(root, "log", "-1", "--format=%H", f"--grep=^{subject}$")
     else:
         commit = _git(root, "rev-parse", "--quiet", "--verify", f"{name}^{{commit}}")
     if not commit:
@@ -65,6 +66,15 @@ def last_release(root: Path = ROOT) -> Release:
         if commit_of(release.name, root) != head:
             return release
     raise LookupError(f"{UPGRADING} lists no earlier release")
+
+
+def unreleased_notes(root: Path = ROOT) -> str:
+    """Return the part of the changelog above the section of the last release."""
+    heading = f"\n## {last_release(root).version}\n"
+    notes, found, _ = (root / "CHANGELOG.md").read_text("utf-8").partition(heading)
+    if not found:
+        raise LookupError(f"CHANGELOG.md lacks the heading {heading.strip()!r}")
+    return notes
 
 
 def _git(root: Path, *words: str) -> str:

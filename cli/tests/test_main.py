@@ -100,7 +100,7 @@ def test_down_succeeds_if_no_board_is_running(tmp_path: Path, capsys: pytest.Cap
         (["bench", "--brokers", "3"], "bench/run.py"),
         (["check"], "tools/check.py"),
         (["check", "popular"], "tools/check.py"),
-        (["release", "1.2.0", "--record", "HEAD"], "tools/release.py"),
+        (["release", "1.2.0"], "tools/release.py"),
     ],
 )
 def test_arguments_of_script_commands_are_forwarded(words: list[str], script: str, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,10 +1,13 @@
 """Release 1.0.0 imports an archive into a private board, members use it, and today's import repairs it."""
 
+import site
 import subprocess
+import venv
+from pathlib import Path
 
 import pytest
 from board_cli.installation import tinykraft
-from release import exported
+from peers.earlier import export
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
@@ -28,6 +31,17 @@ ARCHIVE = [
 ]
 
 
+def install_release(checkout: Path) -> Path:
+    """Return an interpreter that imports the release's code, and the third-party packages of this environment."""
+    venv.create(checkout / ".venv", symlinks=True)
+    export(RELEASE, checkout)
+    (packages,) = checkout.glob(".venv/lib/python*/site-packages")
+    # Python reads no .pth file in a directory that one names, so today's sources stay off the path.
+    paths = [*checkout.glob("*/src"), *checkout.glob("*/*/src"), *site.getsitepackages()]
+    (packages / "release.pth").write_text("".join(f"{path}\n" for path in paths), "utf-8")
+    return checkout / ".venv/bin/python"
+
+
 def test_import_repairs_the_texts_of_1_0_0_and_keeps_what_members_did(tmp_path):
     board = EmbeddedBoard(tmp_path / "data", brokers=1)
     (tmp_path / "club.mbox").write_text("".join(ARCHIVE))
@@ -39,7 +53,8 @@ def test_import_repairs_the_texts_of_1_0_0_and_keeps_what_members_did(tmp_path):
     def comments(post):
         return board.made("comment", "GET", "comments", by=1, article_id=post["id"])["items"]
 
-    with board.reserved_ports, exported(RELEASE) as (_, python):
+    with board.reserved_ports:
+        python = install_release(tmp_path / "release")
         python.with_name("tinykraft").symlink_to(tinykraft())  # The copy has no programs of its own.
 
         def run_release(command, *words):

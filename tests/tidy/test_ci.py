@@ -21,7 +21,8 @@ REAL_RUNS = {
     "real Kafka clients": "tests/conformance/test_java_clients.py::test_java_scenario_prints_the_expected_results",
     "Apache Kafka as the judge": "tests/conformance/test_java_tools.py::test_tool_output_is_identical_for_both_brokers",
     "the newest data": f"tests/promises/test_data.py::test_a_data_directory_opens[format-{NEWEST_FORMAT}]",
-    "the released interfaces": "tests/promises/test_surface.py::test_nothing_was_removed_or_narrowed",
+    "the documented names": "tests/promises/test_documented.py::test_what_the_last_release_documented_exists",
+    "the public API": "tests/promises/test_public_api.py::test_clients_of_the_last_release_keep_working",
     "an installed wheel": "tests/e2e/test_installed.py::test_root_wheel_runs_a_complete_board",
     "Compose": "tests/compose/test_compose.py::test_seed_groups_and_verify_commands_work",
 }

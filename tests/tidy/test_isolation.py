@@ -7,16 +7,29 @@ import pytest
 import run_tests
 from board_cli.services import ROOT
 from isolation import reaches_tests
-from promises import surface
 from source_tree import contents
 
 # These choose the installation that is tested.
 OF_THE_INSTALLATION = {"BOARD_VENV", "PYTHON", "TINYKRAFT_COMPILED"}
+VARIABLE = (
+    r"(?:BOARD|BROKER_LOG|DJANGO|INBOX|KAFKA|OTEL|OUTBOX|TINYKRAFT|TOKEN|VALKEY)_[A-Z_]*[A-Z]|[A-Z_]+_URL"
+    r"|ALLOWED_HOSTS|CLUSTER_ID|CONSUMER_STALL_SECONDS|LOG_LEVEL|PYTHON|READING_CHECKS"
+)
+# Maps the form in which files name a variable to those files. In a Compose file, the user may set every variable.
+READERS = {
+    f'"({VARIABLE})"': ("broker/src/**/*.py", "cli/src/**/*.py", "libs/*/src/**/*.py", "services/*/src/**/*.py"),
+    rf"(?<!\$)\$\{{({VARIABLE})\b": ("board",),
+    r"(?<!\$)\$\{([A-Z][A-Z0-9_]*)\b": ("docker-compose.yml", "deploy/compose/*.yml"),
+}
 
 
 @pytest.fixture(scope="module")
 def variables_of_the_product() -> set[str]:
-    return {entry.rpartition(" > ")[2] for entry in surface.variables(ROOT)}
+    names = set()
+    for form, patterns in READERS.items():
+        for path in (path for pattern in patterns for path in ROOT.glob(pattern)):
+            names.update(re.findall(form, path.read_text("utf-8")))
+    return names
 
 
 def test_no_variable_of_the_product_reaches_the_tests(

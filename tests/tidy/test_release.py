@@ -1,6 +1,6 @@
 """Tests `./board release` and the guides' commands for releases, in small repositories.
 
-The real snapshots take half a minute, so short scripts stand in for the programs that print them.
+Short scripts stand in for the slow programs that print the schemas and the OpenAPI document, and that write the stored data.
 """
 
 import re
@@ -14,16 +14,12 @@ import release_gate
 import yaml
 from board_cli import __version__
 from board_cli.services import ROOT, SERVICES
-from promises.surface import RELEASES
-from release_history import commit_of, releases
+from release_history import commit_of, releases, unreleased_notes
 from run_tests import parse
 from suites import SOAK, SUITES
 
 pytestmark = pytest.mark.full
 
-# Prints which checkout it was asked about, by the text of a file there.
-SNAPSHOT = "import json, pathlib, sys\nprint(json.dumps({'of': pathlib.Path(sys.argv[1], 'code').read_text()}))\n"
-LIST = 'RELEASES = (\n    "aaaaaaaa",\n)\n'
 FILES = {
     ".gitignore": "__pycache__\n",
     "code": "first",
@@ -36,13 +32,11 @@ FILES = {
     "docs/upgrading.md": "|---|---|---|\n| 0.9.0 | this release | 2: search |\n| 0.8.0 | `aaaaaaaa` | 1 |\n",
     "libs/events/tests/test_compatibility.py": "print('{\"created\": 1}')\n",
     "libs/events/tests/released/0.8.0.json": '{"created": 1}',
-    "tests/crash/test_upgrade_from_releases.py": LIST,
-    "tests/promises/surface.py": SNAPSHOT + LIST,
-    "tests/promises/names.py": SNAPSHOT,
+    "tests/promises/public_api.py": "print('the new API')\n",
     "tests/promises/write_data.py": (
         "import sys\nfor end in ('json', 'tar.xz'): open(f'tests/promises/testdata/format-{sys.argv[2]}.{end}', 'x').close()\n"
     ),
-    "tests/promises/testdata/surface-aaaaaaaa.json": "{}",
+    "tests/promises/testdata/openapi.json": "the old API",
     "tests/promises/testdata/format-2.json": "{}",
 }
 NEW_FORMAT = {"docs/upgrading.md": FILES["docs/upgrading.md"].replace("| 0.9.0", "| 0.10.0 | next | 3: polls |\n| 0.9.0")}
@@ -83,9 +77,8 @@ def test_a_release_is_one_tagged_commit_that_a_clone_without_tags_finds(reposito
     assert git(repository, "tag", "--format=%(contents)") == "Version 0.10.0\n\n### Polls\n\n- They close."
     assert git(repository, "grep", "-hF", "0.9.0", "--", ":!*.md") == 'dependencies = ["other==0.9.0"]'
     assert "|\n| 0.10.0 | `v0.10.0` | 2 |\n| 0.9.0 | " in release.read("docs/upgrading.md")
-    assert all(release.read(path).endswith('"aaaaaaaa",\n    "v0.10.0",\n)\n') for path in release.RELEASE_LISTS)
-    added = git(repository, "diff", "--name-only", "--diff-filter=A", "HEAD~").split()
-    assert added == [f"tests/promises/testdata/{kind}-v0.10.0.json" for kind in ("names", "surface")]
+    assert release.read("tests/promises/testdata/openapi.json") == "the new API\n"
+    assert git(repository, "diff", "--name-only", "--diff-filter=A", "HEAD~") == ""
 
     released = git(repository, "rev-parse", "HEAD")
     commit(repository, {"code": "later"})
@@ -103,17 +96,6 @@ def test_a_new_data_format_gets_a_fixture_and_changed_schemas_a_copy(repository:
     assert "|---|\n| 0.10.0 | `v0.10.0` | 3: polls |\n| 0.9.0 | " in release.read("docs/upgrading.md")
 
 
-def test_an_earlier_commit_is_recorded_once_with_its_own_code(repository: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    name = git(repository, "rev-parse", "--short=8", "HEAD")
-    commit(repository, {"code": "later"})
-    assert release.main(["0.9.0", "--record", "HEAD~"]) == 0
-    assert git(repository, "show", f"HEAD:tests/promises/testdata/surface-{name}.json") == '{"of": "first"}'
-    assert f"|---|\n| 0.9.0 | `{name}` | 2: search |\n| 0.8.0 | " in release.read("docs/upgrading.md")
-    assert git(repository, "tag") == ""
-    assert release.main(["0.9.0", "--record", name]) == 1
-    assert "already released" in capsys.readouterr().err
-
-
 @pytest.mark.parametrize(
     ("arguments", "preparation", "message"),
     [
@@ -126,12 +108,10 @@ def test_an_earlier_commit_is_recorded_once_with_its_own_code(repository: Path, 
         ("0.12.0", "", "'## 0.12.0'"),
         ("0.10.0", "git tag v0.10.0", "the tag v0.10.0 exists"),
         ("0.10.0", "echo >deploy/compose/services.yml && git commit -am Moved.", "deploy/compose/*.yml lacks the version"),
-        ("0.10.0", "echo 'exit(\"no import\")' >tests/promises/names.py && git commit -am Broken.", "no import"),
+        ("0.10.0", "echo 'exit(\"a break\")' >tests/promises/public_api.py && git commit -am Broken.", "a break"),
         ("--gate", "echo changed >code", " M code"),
         ("--tags", "", "lacks the release aaaaaaaa"),
         ("--tags", "git rev-parse HEAD >.git/shallow", "git fetch --unshallow"),
-        ("0.9.0 --record nothing", "", "not a commit"),
-        ("0.10.0 --record HEAD", "", "has the version 0.9.0"),
     ],
 )
 def test_a_refusal_names_its_cause_and_changes_nothing(
@@ -155,8 +135,8 @@ def test_a_failure_of_the_last_step_undoes_the_others(repository: Path, capsys: 
 
 
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="git: this checkout is not a clone")
-def test_the_tool_finds_the_version_and_the_lists_of_this_checkout() -> None:
-    texts = release.with_version(__version__, "999.0.0") | release.with_release("999.0.0", "v999.0.0")
+def test_the_tool_finds_the_version_and_the_table_of_this_checkout() -> None:
+    texts = release.with_version(__version__, "999.0.0") | release.with_release("999.0.0")
     built_in = [service for service in SERVICES.values() if service.is_built_in]
     for project in (ROOT, ROOT / "broker", ROOT / "libs/wire", *(service.directory for service in built_in)):
         assert tomllib.loads(texts[str(project.relative_to(ROOT) / "pyproject.toml")])["project"]["version"] == "999.0.0"
@@ -166,7 +146,7 @@ def test_the_tool_finds_the_version_and_the_lists_of_this_checkout() -> None:
     assert chart["version"] == chart["appVersion"] == "999.0.0"
     for path in ("docker-compose.yml", "deploy/compose/infrastructure.yml"):
         assert set(re.findall(r"}/[\w-]+:([\d.]+)", texts[path])) == {"999.0.0"}
-    assert all(f'    "{RELEASES[-1]}",\n    "v999.0.0",\n)' in texts[path] for path in release.RELEASE_LISTS)
+    assert "| 999.0.0 | `v999.0.0` |" in texts["docs/upgrading.md"]
 
 
 @pytest.fixture
@@ -175,7 +155,7 @@ def released(repository: Path) -> Path:
     first = git(repository, "rev-parse", "--short=8", "HEAD")
     (repository / ".ci").mkdir()
     (repository / ".ci/run").touch(0o755)
-    table = f"| 0.9.0 | `{first}` | 2 |\n"
+    table = f"| 0.10.0 | next | 3 |\n| 0.9.0 | `{first}` | 2 |\n"
     parts = {".ci/run": '#!/bin/sh\neval "$PART"\n', "tools/release_pins.py": "import os\nos.execl('.ci/run', 'run', 'pins')\n"}
     commit(repository, {"docs/upgrading.md": table, ".gitignore": "dist\n", **parts})
     assert release.main(["0.10.0"]) == 0
@@ -194,6 +174,12 @@ def test_tags_are_created_from_the_history_and_follow_a_repeated_release(release
     for _ in range(2):
         assert release.main(["--tags"]) == 0
         assert git(released, "tag", "--format=%(tag) %(object)").splitlines() == [f"v0.10.0 {repeated}", f"v0.9.0 {first}"]
+
+
+def test_the_notes_of_a_release_count_as_unreleased_only_on_its_own_commit(released: Path) -> None:
+    assert unreleased_notes(released).endswith("- They close.\n")
+    commit(released, {"code": "later"})
+    assert unreleased_notes(released) == "## 0.11.0\n"
 
 
 def test_a_tag_on_another_commit_is_not_moved(released: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -221,11 +207,11 @@ def test_the_gate_upgrades_from_the_release_before_and_publishes_only_a_release(
 ) -> None:
     monkeypatch.setenv("PART", 'echo "$@"')
     assert release.main(["--gate"]) == 0
-    assert f"[{releases(released)[1].name}]" in gate_logs(released)["upgrade-brokers"]
+    assert "[format-2]" in gate_logs(released)["upgrade-data"]
     assert "git push" in capsys.readouterr().out
     commit(released, {"code": "later"})
     assert release.main(["--gate"]) == 0
-    assert "[v0.10.0]" in gate_logs(released)["upgrade-brokers"]
+    assert "[format-3]" in gate_logs(released)["upgrade-data"]
     assert "git push" not in capsys.readouterr().out
 
 

@@ -183,7 +183,7 @@ def build_parser() -> argparse.ArgumentParser:
         ("pictures", "Take a picture of every page of the running board."),
         ("docs", "Serve the manual as a site on this machine; --build writes it to dist/docs."),
         ("page", "Build the page that has three brokers in it: no server, no installation; --open shows it."),
-        ("release", "Set the version, write the snapshots of the release, commit, and create the tag."),
+        ("release", "Set the version, store what later releases are tested against, commit, and create the tag."),
     ):
         commands.add_parser(name, description=help_text, add_help=False)
         summaries[name] = help_text + needs
