@@ -39,7 +39,11 @@ def install_release(checkout: Path) -> Path:
     # Python reads no .pth file in a directory that one names, so today's sources stay off the path.
     paths = [*checkout.glob("*/src"), *checkout.glob("*/*/src"), *site.getsitepackages()]
     (packages / "release.pth").write_text("".join(f"{path}\n" for path in paths), "utf-8")
-    return checkout / ".venv/bin/python"
+    python = checkout / ".venv/bin/python"
+    # The release's web server is no longer a dependency.
+    install = [python, "-m", "pip", "install", "--constraint", checkout / "constraints.txt", "waitress"]
+    subprocess.run(install, timeout=COMMAND_TIMEOUT_SECONDS, check=True)
+    return python
 
 
 def test_import_repairs_the_texts_of_1_0_0_and_keeps_what_members_did(tmp_path):
