@@ -6,8 +6,7 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from article import polls, services, writers
-from article.api import writers as writers_api
+from article import polls, services
 from article.models import AnonymizedVotes, Article, Vote
 from article.upkeep import poll_backfill
 from article.upkeep.republishing import Articles
@@ -210,19 +209,6 @@ def test_anonymized_votes_protect_the_options_are_republished_and_leave_with_the
     assert voted.data["voter_count"] == 1
     client_of(AUTHOR).delete(path + deleted_part)
     assert not AnonymizedVotes.objects.exists()
-
-
-def test_the_released_argument_of_polls_removes_votes() -> None:
-    vote(path_of_new(), VOTER, 0)
-    assert writers.likes_remove(writer_id=VOTER, by=Caller(VOTER, "voter"), reason="", of_polls=True) == (1, 0)
-    assert not Vote.objects.exists()
-
-
-def test_the_released_attribute_of_polls_removes_votes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(writers_api.LikesView, "of_polls", True)
-    vote(path_of_new(), VOTER, 0)
-    assert client_of(VOTER).delete(f"/v1/writers/{VOTER}/likes").json() == {"removed": 1, "remaining": 0}
-    assert not Vote.objects.exists()
 
 
 def test_polls_from_before_the_migration_are_published_once_in_their_version() -> None:

@@ -247,21 +247,3 @@ def test_imported_article_leaves_the_list_of_an_account_when_a_repair_corrects_i
     created, taken_over, repaired = history.create(BEGIN), history.update(), history.update()
     events = [created, taken_over, replace(repaired, data=repaired.data | {"writer_id": str(IMPORT_MARK)})]
     assert [name for name in projection.change(document(events[::step])).places if "writer" in name] == [f"writer:{IMPORT_MARK}"]
-
-
-def test_the_released_handlers_do_what_the_consumers_do() -> None:
-    history = History("100")
-    calls = [
-        (projection.written, history.create()),
-        (projection.liked, history.like()),
-        (projection.moderated, history.pin()),
-        (projection.commented, history.comment()),
-        (projection.commented, history.uncomment()),
-        (projection.deleted, history.delete()),
-    ]
-    document: Document = {}
-    for handler, event in calls:
-        expected = apply(document, event)
-        assert handler(document, envelope=event) == projection.HANDLERS[event.type](document, event) == expected != document
-        document = expected
-    assert projection.take_content(None, calls[0][1].data) == apply(None, calls[0][1])

@@ -10,10 +10,9 @@ import pytest
 from event_histories import BEGIN
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from search import consumers, projection
+from search import consumers
 from search.engines import run
-from search.entries import Entries
-from search.tables import LIVE, TOPICS
+from search.tables import TOPICS
 from searching import Index, post, saying
 from servicekit.consuming.positions import PositionMoved, Step
 
@@ -113,16 +112,3 @@ def test_comment_is_found_by_the_account_that_has_taken_it_over(index: Index) ->
 
 def test_the_index_stores_positions_for_the_groups_topics() -> None:
     assert consumers.group.topics == TOPICS, "TOPICS in tables.py must be the topics in consumers.py"
-
-
-def test_the_released_handlers_take_the_data_of_an_event(index: Index) -> None:
-    (article, created), entries = post("사과"), Entries(LIVE)
-    with index.indexing.store.writing():
-        projection.article_written(entries, created.data)
-        projection.comment_written(entries, article.comment().data)
-        projection.comment_written(entries, saying(article.edit_comment(), comment_id="1001", content="참외").data)
-    index.take()
-    assert (index.found("사과"), index.found("참외")) == ([article.article_id], ["1001"])
-    with index.indexing.store.writing():
-        projection.HANDLERS["article.deleted"](entries, article.delete().data)
-    assert index.found("사과") == []

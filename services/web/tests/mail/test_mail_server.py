@@ -28,7 +28,7 @@ from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.mail import mail_status, mailer, server_form, smtp, smtp_replies, subscriptions
 from board_web.mail.mail_collector import make_mail_collector
-from board_web.personal.models import MailServer as StoredServer
+from board_web.mail.models import MailServer as StoredServer
 from board_web.server import startup
 from board_web.staff import system
 from django.db import connection
