@@ -60,10 +60,6 @@ class Member(models.Model):
     def named_at(self) -> datetime | None:
         return self.renamed_at or self.joined_at
 
-    def had_name_at(self, time: datetime) -> bool:
-        """Return whether the present name was already this member's at that time."""
-        return self.named_at is not None and self.named_at <= time
-
 
 class PastName(models.Model):
     """A period in which a member had an earlier name."""

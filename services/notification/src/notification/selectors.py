@@ -92,11 +92,6 @@ def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> Que
     return rows.filter(readable(lease.scope(MEMBERS), rows) | Q(recipient_id__in=Staff.objects.values("id")))  # Staff see all.
 
 
-def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
-    """Count the unseen notifications of these members, or of all members. Members without any are left out."""
-    return dict(unread(member_ids, Q(is_seen=False)).values_list("recipient_id").annotate(Count("id")))
-
-
 def with_backlog(member_ids: Iterable[int], size: int) -> set[int]:
     """Return those of the members who have more than `size` unread notifications, without counting all of these."""
     ids = list(member_ids)

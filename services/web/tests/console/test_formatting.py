@@ -4,7 +4,7 @@ import json
 import unicodedata
 
 import pytest
-from board_web.console.contents import WHOLE, entries
+from board_web.console.contents import WHOLE
 from board_web.console.formatting import Formatted, as_json
 from board_web.console.matching import Criteria, matches
 from tinykraft_wire.record.records import Record
@@ -33,11 +33,6 @@ def test_json_keeps_its_literals_and_duplicate_keys(literal: str) -> None:
 )
 def test_other_values_are_shown_as_they_are(data: bytes | None, expected: Formatted) -> None:
     assert as_json(data, WHOLE) == expected
-
-
-def test_an_entry_has_its_contents_as_plain_text_too() -> None:
-    [entry] = entries("any", [Record(0, 0, b"\xff", b"text")], for_staff=True)
-    assert (entry.key, entry.value) == ("0x ff", "text")
 
 
 @pytest.mark.parametrize("form", ["NFC", "NFD"])

@@ -81,7 +81,6 @@ class ArticlesView(APIView):
 
 class LikesView(APIView):
     permission_classes = (IsAuthenticated,)
-    of_polls = False  # Only released programs use this.
 
     @extend_schema(operation_id="writers_likes_list", parameters=[ArticlePageQuery], responses=LikeListOutput)
     def get(self, request: Request, writer_id: int) -> Response:
@@ -94,14 +93,12 @@ class LikesView(APIView):
     @extend_schema(parameters=[ReasonInput], responses={200: RemovalOutput})
     def delete(self, request: Request, writer_id: int) -> Response:
         """Remove a batch of a person's likes. For that person and staff."""
-        query = query_of(request, ReasonInput)
-        remove = writers.votes_remove if self.of_polls else writers.likes_withdraw
-        removed, remaining = remove(writer_id=writer_id, by=caller_of(request), **query)
+        removed, remaining = writers.likes_withdraw(writer_id=writer_id, by=caller_of(request), **query_of(request, ReasonInput))
         return Response({"removed": removed, "remaining": remaining})
 
 
-class VotesView(LikesView):
-    of_polls = True
+class VotesView(APIView):
+    permission_classes = (IsAuthenticated,)
 
     @extend_schema(operation_id="writers_votes_list", parameters=[ArticlePageQuery], responses=VoteListOutput)
     def get(self, request: Request, writer_id: int) -> Response:

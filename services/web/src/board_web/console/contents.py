@@ -23,7 +23,6 @@ from board_web.clients import board
 from board_web.clients.schemas import Article, Comment
 from board_web.console.backend import backend
 from board_web.console.formatting import Formatted, Limits, as_json, as_text
-from board_web.markup.direction import with_visible_controls
 
 T = TypeVar("T", Article, Comment)
 SHOWN_MAX = 2000  # In a list, longer keys and values are truncated to this many characters.
@@ -68,10 +67,10 @@ class Entry:
 
     offset: int
     timestamp_ms: int | None = None
-    key: str | None = None
+    key: Formatted | None = None
     type: str | None = None
-    value: str | None = None
-    headers: Sequence[tuple[str, str]] = ()
+    value: Formatted | None = None
+    headers: Sequence[tuple[Formatted, Formatted]] = ()
     article: Article | None = None
     comment_id: str | None = None
     last: int | None = None
@@ -80,10 +79,6 @@ class Entry:
     producer_id: int | None = None
     is_marker: bool = False
     headers_left_out: int = 0
-    # The pages use these. `key`, `value` and `headers` have the same as plain text, for released programs.
-    shown_key: Formatted | None = None
-    shown_value: Formatted | None = None
-    shown_headers: Sequence[tuple[Formatted, Formatted]] = ()
 
 
 @dataclass(frozen=True)
@@ -109,24 +104,10 @@ def entries(
     """Convert records to entries, in the same order and with only what this reader may see."""
     events = [event_of(topic, record) if isinstance(record, Record) else None for record in records]
     readable = _readable([event for event in events if event is not None])
-    converted = [
+    return [
         _entry(raw, event, readable, limits, for_staff=for_staff) if isinstance(raw, Record) else _without_contents(raw)
         for raw, event in zip(records, events, strict=True)
     ]
-    return [_with_plain_text(entry) for entry in converted]
-
-
-def _with_plain_text(entry: Entry) -> Entry:
-    headers = tuple((name.text, _plain_text(value) or "") for name, value in entry.shown_headers)
-    return replace(entry, key=_plain_text(entry.shown_key), value=_plain_text(entry.shown_value), headers=headers)
-
-
-def _plain_text(data: Formatted | None) -> str | None:
-    if data is None or data.kind == "null":
-        return None
-    prefix = "0x " if data.kind == "hex" else ""
-    suffix = " …" if data.is_truncated else ""
-    return prefix + with_visible_controls(data.text) + suffix
 
 
 def with_outcome(entry: Entry, excerpt: Excerpt) -> Entry:
@@ -142,9 +123,9 @@ def stored_entry(record: Record, limits: Limits = IN_LIST) -> Entry:
     return Entry(
         record.offset,
         record.timestamp,
-        shown_key=as_text(record.key, limits),
-        shown_value=as_json(record.value, limits),
-        shown_headers=headers,
+        key=as_text(record.key, limits),
+        value=as_json(record.value, limits),
+        headers=headers,
         headers_left_out=len(record.headers) - len(headers),
     )
 
@@ -198,9 +179,7 @@ def _entry(record: Record, event: Envelope | None, readable: Readable, limits: L
     if for_staff:
         return entry
     text = _public_text(event, article, comment)
-    return replace(
-        entry, shown_key=as_text(record.key, limits), shown_value=None if text is None else as_json(text.encode(), limits)
-    )
+    return replace(entry, key=as_text(record.key, limits), value=None if text is None else as_json(text.encode(), limits))
 
 
 def _public_text(event: Envelope, article: Article | None, comment: Comment | None) -> str | None:

@@ -69,7 +69,7 @@ def _in_format(entry: contents.Entry, record: Record, name: str) -> contents.Ent
         return entry
     if name not in FORMATS:
         raise BadRequest(f"format: {name!r} is neither text nor hex")
-    return replace(entry, shown_value=FORMATS[name](record.value, contents.WHOLE))
+    return replace(entry, value=FORMATS[name](record.value, contents.WHOLE))
 
 
 def _download(partition: Partition, record: Record, part: str) -> HttpResponse:

@@ -153,16 +153,14 @@ class Converter:
                         placement.entry.save()
         return self.spool.placements(start=self._converted_count)
 
-    def convert(self, message_id: str | None = None, depth: int = 0) -> None:
-        """Write the next message's record, or with an `Entry.reference` all records up to that one. `depth` has no effect."""
+    def convert(self) -> None:
+        """Write the next message's record, if one is left."""
         if self._placements is None:
             self._placements = self.plan()
-        for placement in self._placements:
+        if (placement := next(self._placements, None)) is not None:
             self.waiting -= 1
             self._converted_count += 1
             self._convert(placement)
-            if message_id in (None, placement.entry.reference):
-                return
 
     def _convert(self, placement: Placement) -> None:
         spooled = self.spool.message(placement.entry.key)

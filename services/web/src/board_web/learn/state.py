@@ -29,7 +29,6 @@ class Gate(StrEnum):
     SHELL = "shell"
     SILENT = "silent"
     FOR_STAFF = "for-staff"
-    MEMBER = FOR_STAFF  # An alias, kept because an earlier release used this name.
     BUSY = "busy"
     ACTING = "acting"
     BROKEN = "broken"

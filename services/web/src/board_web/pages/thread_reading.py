@@ -1,6 +1,6 @@
 """Fetches a post with a page of its comments, and decides what one reader sees of them, for the page and for the REST API."""
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from servicekit.db.plain_sql import rows
@@ -22,10 +22,6 @@ class Thread:
     texts: list[Article | Comment]  # The post, and then the comments.
     is_saved: bool
     is_closed: bool  # Whether the post takes no comment from this reader.
-
-    def guest_cache_key(self) -> Hashable:
-        """Return what guests see besides the services' responses: the view count, and the writers' names and pictures."""
-        return self.article["view_count"], tuple((text.get("writer"), text.get("picture_hash")) for text in self.texts)
 
 
 def fetch(
