@@ -113,7 +113,7 @@ def test_lagging_index_returns_only_results_that_the_other_services_confirm(
     index.take(saying(edited.comment(), comment_id="2001"), saying(gone.comment(), comment_id="3001"))
     # What the article and comment services have now: one post is edited ("고침"), one moved and one deleted, and of the comments,
     # 1002 is edited and 1003 deleted.
-    state = {"board_id": "1", "writer_id": "5", "title": "댓글", "content": ""}
+    state = {"board_id": "1", "writer_id": "5", "title": "댓글", "content": "", "is_emptied": False}
     articles = {kept.article_id: state, edited.article_id: state | {"title": "고침"}, moved.article_id: state | {"board_id": "2"}}
     comments = {"1001": {"content": "댓글"}, "1002": {"content": "고침"}, "2001": {"content": "댓글"}}
 
@@ -186,7 +186,8 @@ def test_current_index_is_confirmed_as_far_as_possible_while_a_relay_lags(index:
     def get(url: str, ids: str) -> dict[str, Any]:
         if url.endswith("/v1/comments/states"):
             raise Unavailable(url)
-        return {"items": [{"id": kept.article_id, "board_id": "1", "writer_id": "5", "title": "댓글", "content": ""}]}
+        state = {"board_id": "1", "writer_id": "5", "title": "댓글", "content": "", "is_emptied": False}
+        return {"items": [{"id": kept.article_id, **state}]}
 
     monkeypatch.setattr("board_rules.reading.lag._neighbours.get", get)
     monkeypatch.setattr("board_rules.reading.lag.is_behind", lambda lag_ms, *owners: "comment" in owners)

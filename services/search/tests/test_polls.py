@@ -36,7 +36,8 @@ def test_the_same_version_can_add_the_poll_but_neither_removes_nor_revives_it(in
 def test_a_lagging_index_shows_no_poll_that_was_removed(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     article_id = index.write("Election", poll_text="Who?\nAnn\nNoor").article_id
     poll = {"question": "Who?", "options": ["Ann", "Noor"]}
-    state = {"id": article_id, "board_id": "1", "writer_id": "5", "title": "Election", "content": "", "poll": poll}
+    state = {"id": article_id, "board_id": "1", "writer_id": "5", "title": "Election", "content": "", "is_emptied": False}
+    state["poll"] = poll
     monkeypatch.setattr("board_rules.reading.lag._neighbours.get", lambda url, ids: {"items": [state]})
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.TRUSTED_MS + 1)
     assert index.found("Noor") == [article_id]

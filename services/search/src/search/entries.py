@@ -60,14 +60,7 @@ class Heading(NamedTuple):
 
     title: str
     writer_id: int
-
-
-class EmptiedHeading(Heading):
-    """The heading of an emptied article. This is no third field of `Heading`, because released programs unpack two."""
-
-
-def make_heading(title: str, writer_id: int, *, is_emptied: bool) -> Heading:
-    return EmptiedHeading(title, writer_id) if is_emptied else Heading(title, writer_id)
+    is_emptied: bool
 
 
 _COLUMNS = ", ".join(Entry._fields)
@@ -161,7 +154,7 @@ class Entries:
     def headings(self, article_ids: Sequence[int]) -> dict[int, Heading]:
         condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({plain_sql.places(article_ids)})"
         rows = run(f"SELECT article_id, title, writer_id, is_emptied FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
-        return {key: make_heading(title, writer_id, is_emptied=is_emptied) for key, title, writer_id, is_emptied in rows}
+        return {key: Heading(title, writer_id, bool(is_emptied)) for key, title, writer_id, is_emptied in rows}
 
     def new_place(self, created_at: str) -> int:
         """Return the next free place in this millisecond, or in a later one if all its sequence numbers are taken."""

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from board_events.fields import comment_texts, poll_text, post_texts
 from board_rules.reading.lag import current_articles, current_comments
 
-from search.entries import ARTICLE, Entry, Heading, make_heading
+from search.entries import ARTICLE, Entry, Heading
 
 Headings = dict[int, Heading]  # By the article's id.
 
@@ -34,8 +34,7 @@ def confirm_articles(found: Sequence[Entry]) -> tuple[list[Entry], Headings]:
         return post_texts(article) == post_texts(entry._asdict())
 
     headings = {
-        key: make_heading(article["title"], int(article["writer_id"]), is_emptied=article.get("is_emptied", False))
-        for key, article in articles.items()
+        key: Heading(article["title"], int(article["writer_id"]), article["is_emptied"]) for key, article in articles.items()
     }
     return list(filter(is_unchanged, found)), headings
 

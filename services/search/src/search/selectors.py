@@ -19,7 +19,7 @@ from servicekit.rest.problems import Unavailable
 
 from search import markdown, owners, queries, ranking, text
 from search.engines import Match
-from search.entries import PLACE_MAX, EmptiedHeading, Entries, Entry, first_place
+from search.entries import PLACE_MAX, Entries, Entry, first_place
 from search.marking import Marked, Marker
 from search.positions import Freshness, IndexPositions
 from search.ranking import Cursor
@@ -134,8 +134,7 @@ def _hits(entries: Sequence[Entry], headings: owners.Headings, phrases: Sequence
     marker, hits = Marker(phrases), []  # A `Marker` highlights the phrases in a text.
     for entry in entries:
         if entry.article_id in headings:  # Otherwise its article is deleted or hidden.
-            title, writer_id = heading = headings[entry.article_id]
-            is_emptied = isinstance(heading, EmptiedHeading)
+            title, writer_id, is_emptied = headings[entry.article_id]
             # A comment has no title of its own, so the title of its article gets no highlights.
             marked_title = Marked(title, []) if entry.title is None else marker.whole(text.composed(title))
             hits.append(Hit(entry, writer_id, marked_title, _excerpt(entry, marker), is_emptied))
