@@ -4,7 +4,6 @@ import re
 from datetime import datetime
 from typing import Any
 
-from drf_spectacular.drainage import set_override
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
@@ -33,9 +32,4 @@ class SearchCursorField(CursorField):
     """The first three numbers of the search service's `ranking.Cursor`, or all six."""
 
     def __init__(self) -> None:
-        first_numbers = f"[012]-(0|{ID})-[0-9]{{1,2}}"
-        short_form = f"{first_numbers}({BY_STEMS})?"
-        long_form = f"{first_numbers}(-(0|{ID})){{3}}({BY_STEMS})?"
-        super().__init__(f"{short_form}|{long_form}")
-        # With separate alternatives, a comparison of two releases' OpenAPI documents can tell that the short form stays valid.
-        set_override(self, "field", {"type": "string", "pattern": f"^({short_form})?$|^{long_form}$"})
+        super().__init__(f"[012]-(0|{ID})-[0-9]{{1,2}}((-(0|{ID})){{3}})?({BY_STEMS})?")

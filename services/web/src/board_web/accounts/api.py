@@ -21,9 +21,8 @@ from board_web.accounts.models import APP_NAME_MAX, EMAIL_MAX, User
 from board_web.accounts.names import NAME_MAX, NAME_MIN, SHAPE
 
 LIFETIME = timedelta(hours=1)
-# These patterns only document names in the OpenAPI schema; `names.parse_name` validates them. A published pattern may only gain
-# alternatives, so that the compatibility tests (tests/promises) can prove that it still accepts every name that it accepted.
-NAME_PATTERN = f"^[A-Za-z가-힣][A-Za-z가-힣0-9_-]*$|^{SHAPE.pattern}$"
+# These patterns only document names in the OpenAPI schema; `names.parse_name` validates them.
+NAME_PATTERN = f"^{SHAPE.pattern}$"
 # No pattern can express all that `names.parse_name` accepts, so the sign-up pattern covers the usual names in Cyrillic, Greek,
 # Hebrew, Arabic, Chinese with Japanese, and Devanagari and Thai with their vowel signs. Each entry matches one letter.
 SCRIPT_LETTERS = (

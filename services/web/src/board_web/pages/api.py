@@ -3,7 +3,6 @@
 from http import HTTPStatus
 from typing import Any
 
-from drf_spectacular.drainage import set_override
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.exceptions import APIException
@@ -26,18 +25,8 @@ from board_web.pages.views import lists
 from board_web.ui.reading import reader_of
 
 
-class _HomeCursorField(CursorField):
-    """A cursor of read-view, in any of its orders."""
-
-    def __init__(self) -> None:
-        by_time, by_likes = f"(active-[0-9]{{1,15}}-)?{ID}", f"liked-[0-9]{{1,15}}-{ID}"
-        super().__init__(f"{by_time}|{by_likes}")
-        # With separate alternatives, a comparison of two releases' OpenAPI documents can tell that the first stays valid.
-        set_override(self, "field", {"type": "string", "pattern": f"^({by_time})?$|^{by_likes}$"})
-
-
 class HomeQuery(PageQuery):
-    cursor = _HomeCursorField()
+    cursor = CursorField(f"((active|liked)-[0-9]{{1,15}}-)?{ID}")  # A cursor of read-view, in any of its orders.
     sort = serializers.ChoiceField(
         list(lists.SORTS), default=board.NEWEST, help_text="`active`: by the last comment. A cursor keeps its own order."
     )
