@@ -271,7 +271,7 @@ def test_totals_are_cached_and_the_cache_is_bounded(services, owners: FakeOwners
 
 def test_article_service_without_a_route_is_reported_as_outdated(services, monkeypatch) -> None:
     monkeypatch.setattr(services._neighbours, "get", lambda url, **query: None)
-    with pytest.raises(Unavailable, match="has no /v1/articles/total; upgrade it"):
+    with pytest.raises(Unavailable, match=r"nothing found at .*/v1/articles/total"):
         services.count()
 
 

@@ -162,8 +162,7 @@ def _access(item: dict[str, Any]) -> Access:
 
 
 def _open_or_locked(item: dict[str, Any]) -> Access:
-    # An article service of the previous release does not send `locked`.
-    return Access.LOCKED if item.get("locked") else Access.OPEN
+    return Access.LOCKED if item["locked"] else Access.OPEN
 
 
 articles = Articles()

@@ -62,8 +62,7 @@ def make_notifier() -> "Notifier":
 
 
 def _new_notifier() -> "Notifier":
-    # Workers of release 0.10 or earlier lock only this row, exclusively. FOR SHARE keeps them out during a rolling upgrade.
-    (beginning,) = where(Beginning, "TRUE FOR SHARE" if connection.features.has_select_for_update else "TRUE")
+    (beginning,) = where(Beginning, "TRUE")
     return Notifier(beginning.at)
 
 

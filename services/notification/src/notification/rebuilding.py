@@ -27,7 +27,7 @@ from servicekit.rest.problems import Unavailable
 from servicekit.runtime.project import bootstrap_servers
 from servicekit.runtime.valkey_errors import raise_unless_outage
 
-from notification import badges, consumers, locking, notifying
+from notification import badges, consumers, locking
 from notification.members import erase_member
 from notification.models import Member, Text
 from notification.texts import erase_mention_words, text_key
@@ -163,5 +163,4 @@ def apply(events: list[Envelope]) -> None:
 def _transaction() -> Iterator[None]:
     with guarded(), write_lock(), transaction.atomic():  # `guarded` turns a database outage into DependencyDown.
         locking.lock_everything()
-        notifying.make_notifier()  # Called only for its row lock, which keeps out workers of old releases.
         yield

@@ -41,6 +41,6 @@ def offer_article(response: HttpResponse, result: Result, scope: Scope) -> HttpR
 
 @lru_cache(EPOCHS_MAX)
 def _epoch(service: str, scope_key: str, evicted_below: int | None) -> str:
-    """Name what a response depends on besides its groups. It is a checksum, because an older proxy passes the header on."""
+    """Name what a response depends on besides its groups. It is a checksum, so that the header reveals neither value."""
     checksum = hashlib.blake2b(f"{scope_key} {evicted_below}".encode(), digest_size=EPOCH_BYTES)
     return f"{service}:{checksum.hexdigest()}"

@@ -78,7 +78,7 @@ class LikerLoader:
     def _fetch(self, article_id: str, cursor: str | None) -> LikerPage:
         url = f"{settings.ARTICLE_URL}/v1/internal/articles/{article_id}/likers"
         response = self._neighbours.get(url) if cursor is None else self._neighbours.get(url, cursor=cursor)
-        if response is None:  # The article has just been deleted, or its service is of an older release.
+        if response is None:  # The article has just been deleted.
             raise Unavailable(f"nothing found at {url}")
         return cast("LikerPage", response)
 

@@ -230,9 +230,10 @@ class OwningServices:
             return list(self._require("gone", authorization=AS_SERVICE, ids=",".join(article_ids))["items"])
 
     def _require(self, name: str, **query: Any) -> dict[str, Any]:
-        response = self._neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/{name}", **query)
+        url = f"{settings.ARTICLE_URL}/v1/articles/{name}"
+        response = self._neighbours.get(url, **query)
         if response is None:
-            raise Unavailable(f"the article service has no /v1/articles/{name}; upgrade it")
+            raise Unavailable(f"nothing found at {url}")
         return response
 
     def request_liked(self, article_id: str, authorization: str) -> "Future[bool | None]":

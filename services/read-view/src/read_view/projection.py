@@ -94,8 +94,7 @@ def take_likes(document: Document | None, count: int, version: int) -> Document:
 
 
 def take_moderation(document: Document, article: Moderated | Post | ShortItem) -> Document:
-    # The version is 0 if staff never did anything. During an upgrade, an older article service does not send these fields.
-    if not article.get("moderation_version"):
+    if article["moderation_version"] == 0:  # Staff have never locked or pinned it.
         return document
     part = Moderation(version=article["moderation_version"], locked=article["locked"], pinned=article["pinned"])
     return take(document, MODERATION, part)

@@ -26,5 +26,5 @@ GROUPS_MONITORED = "board_web:looks:2:monitored"
 OFFSET_SAMPLES = "board_web:offsets:1:every-{seconds}"
 OFFSET_MARKERS = "board_web:offsets:1:markers"
 EVIDENCE = "board_web:offsets:1:evidence-2"
-# Release 1.3.0 cannot read newer evidence, and may run during a rolling upgrade or after a rollback. So its key is only read.
+# Release 1.3.0 stored its evidence here. The key is only read, until its entries have expired.
 FORMER_EVIDENCE = "board_web:offsets:1:evidence"

@@ -90,7 +90,7 @@ def test_form_with_a_warning_is_shown_again_once_and_then_published(club: Club, 
         "/b/free/new": {"board": COMMITTEE, "title": "t"},
         f"/a/{post}/edit": {"title": "t", "version": 1},
         f"/a/{post}/comments": {},
-        f"/c/{comment}/edit": {},
+        f"/c/{comment}/edit": {"version": 1},
     }
     # Each of the four forms is first held back with the warning, and is published when it is sent with the warning's digest.
     for published_count, (path, fields) in enumerate(forms.items()):

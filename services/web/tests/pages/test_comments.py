@@ -208,8 +208,9 @@ def test_concurrent_edits_of_a_comment_do_not_overwrite_each_other(join: Join, s
     assert page.status == 422 and "노트북에서 고침</textarea>" in page.html and "휴대폰에서 고침" in page.text
     assert 'name="version" value="2"' in page.html
     assert minji.post(f"{path}/edit", content="노트북에서 고침", version=2).location == path
-    # A form of the previous release sends no version.
-    assert minji.post(f"{path}/edit", content="옛 화면에서 고침", version="").location == path
+    # An edit without a version could overwrite any other, so it is refused, and its text is kept.
+    page = minji.post(f"{path}/edit", content="버전 없이 고침")
+    assert page.status == 422 and "버전 없이 고침</textarea>" in page.html
 
 
 def test_former_text_of_an_edited_comment_can_be_posted_again(join: Join, services: BoardServices) -> None:

@@ -41,5 +41,5 @@ def test_others_cannot_read_or_write_comments_of_a_hidden_or_deleted_post(
         for path in (*(f"/c/{comment}{end}" for end in ("", "/reply", "/edit", "/delete")), f"/a/{post}/comments/latest"):
             page = member.get(path)
             assert (page.status, "비밀 댓글" in page.html) == (status, False)
-        edited = member.post(f"/c/{comment}/edit", form_at="/", content="고친 글")
+        edited = member.post(f"/c/{comment}/edit", form_at="/", content="고친 글", version=1)
         assert edited.status == status and "고친 글</textarea>" in edited.html

@@ -130,7 +130,7 @@ def test_edits_and_previews_take_pictures(mina: Visitor, services: BoardServices
     comment = services.comment(article["id"], writer_id=mina.id)
     mina.post(f"/a/{article['id']}/edit", title="t", content="글", version=1, pictures=file())
     assert article["content"].startswith("글\n\n![Picture](/pictures/")
-    preview = mina.post(f"/c/{comment['id']}/edit", content="댓글", preview="1", pictures=file())
+    preview = mina.post(f"/c/{comment['id']}/edit", content="댓글", version=1, preview="1", pictures=file())
     (path,) = re.findall('<img src="(.*?)"', preview.html)
     assert f"댓글\n\n![Picture]({path})</textarea>" in preview.html and statuses(path, mina) == [200]
 

@@ -294,7 +294,7 @@ class AccessView(APIView):
         ids_in_scope = {article.id for article in articles if scope.may_read_board(article.board_id)}
         ids_in_scope |= scope.readable(set(ids) - {article.id for article in articles})  # A deleted article has a board too.
         items = [_access(request, article) for article in articles if article.id in ids_in_scope]
-        # A client of an older release ignores `private`, and takes a missing article for deleted. `hidden` makes it refuse.
+        # Clients take a missing article for deleted, so a private one is listed, and is hidden for this caller.
         private_access = {"hidden": True, "locked": False, "readable": False, "private": True}
         items += [{"id": article_id, **private_access} for article_id in sorted(set(ids) - ids_in_scope)]
         return Response(shared(AccessListOutput).to_representation({"items": items}))

@@ -39,7 +39,7 @@ class Rules:
         if article is not None:
             expected = projection.take_response(counts, article)
             expected = _with_count(expected, "likes", article["like_version"], article["like_count"])
-            if (liked := article.get("liked_by_writer")) is not None:  # An older article service does not say.
+            if (liked := article.get("liked_by_writer")) is not None:  # It is missing if the service key was not accepted.
                 expected = recounting.with_like(expected, article["writer_id"], article["like_version"], liked=liked)
         elif is_shown(stored):
             # The document still shows a deleted article. Mark it deleted, with the lowest version that the deletion can have.

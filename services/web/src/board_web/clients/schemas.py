@@ -15,7 +15,7 @@ class Board(TypedDict):
     slug: str
     name_ko: str
     name_en: str
-    description: NotRequired[str]  # An article service of an earlier release has none.
+    description: str
     staff_only: bool  # Only staff may post.
     listed: bool  # Shown in the menu.
     reading: str  # Who may read it: everybody, members or staff.
@@ -148,10 +148,9 @@ class PopularArticle(AddedByPages):
     like_count: int
     comment_count: int
     view_count: int
-    # An older service does not send these three. `totals` are the post's plain counts, whether or not they earn points.
-    explanation: NotRequired[list[ScoreTerm]]
-    created_at: NotRequired[str | None]
-    totals: NotRequired[PostTotals]
+    explanation: list[ScoreTerm]
+    created_at: str | None  # Release 1.4.0 sends None while an upgrade rebuilds the rankings.
+    totals: PostTotals  # The post's plain counts, whether or not they earn points.
     article: NotRequired[Article]  # The API adds the post's list item.
     sum: NotRequired[str]  # The view adds the score's terms, such as "6+2+40".
     counts: NotRequired[list[str]]  # It also adds what each term is for, such as "likes 2".
@@ -166,7 +165,7 @@ class ScoreWeights(TypedDict):
 class PopularList(TypedDict):
     items: list[PopularArticle]
     may_be_stale: NotRequired[bool]
-    weights: NotRequired[ScoreWeights | None]  # None if the score is not a weighted sum. An older service does not send it.
+    weights: ScoreWeights | None  # None if the score is not a weighted sum.
 
 
 class MarkedText(TypedDict):

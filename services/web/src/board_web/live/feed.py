@@ -239,8 +239,6 @@ class Feed:
         update: Json = json.loads(data)
         if event := update.pop("event", None):
             history.record(update, event)
-        elif "version" in update:  # During an upgrade, an older read-view does not name its events.
-            history.restart()
         if "brokers" in update:
             if self._brokers_expiry is not None:
                 self._brokers_expiry.cancel()

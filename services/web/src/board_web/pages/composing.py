@@ -16,7 +16,7 @@ from board_web.ui.forms import Form
 from board_web.ui.responses import form_page
 
 PREVIEW = "preview"  # The name of the preview button.
-# With this value of PREVIEW, the editor's script requests only the warnings. An older release treats it as a preview.
+# With this value of PREVIEW, the editor's script requests only the warnings.
 WARNINGS_ONLY = "warnings"
 WARNED = "warned"  # The hidden field with the digest of the warnings that the writer has been shown.
 

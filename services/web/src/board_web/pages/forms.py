@@ -145,8 +145,7 @@ class CommentForm(Form):
 
 
 class CommentEditForm(Form):
-    # Optional, because pages rendered by the previous release do not send it.
-    version = forms.IntegerField(widget=forms.HiddenInput, min_value=1, required=False)
+    version = forms.IntegerField(widget=forms.HiddenInput, min_value=1)
     content = ContentField(label=_("Text"), max_length=COMMENT_MAX, rows=4)
 
 

@@ -126,7 +126,7 @@ def ranking_as_json(ranking: Ranking) -> Json:
     items = [
         {
             "score": float(entry["score"]),
-            "explanation": entry.get("explanation", []),
+            "explanation": entry["explanation"],
             "article": article_as_json(entry["article"]),
         }
         for entry in ranking.items

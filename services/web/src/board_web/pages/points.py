@@ -12,7 +12,7 @@ _LABELS = {"base": _("Base points"), "likes": _("Likes"), "comments": _("Comment
 
 
 def add_explanation(item: PopularArticle) -> None:
-    terms = item.get("explanation")
+    terms = item["explanation"]
     if terms:
         item["sum"] = _sum(terms, item["score"])
         item["counts"] = [_label(term) if term["count"] is None else f"{_label(term)} {term['count']:,}" for term in terms]
@@ -20,7 +20,7 @@ def add_explanation(item: PopularArticle) -> None:
 
 def formula(item: PopularArticle) -> str:
     """Name the terms of the score, such as "likes (×3) + comments (×2)"."""
-    terms = item.get("explanation", [])
+    terms = item["explanation"]
     return " + ".join(_label(term) if term["weight"] is None else f"{_label(term)} (×{term['weight']:g})" for term in terms)
 
 

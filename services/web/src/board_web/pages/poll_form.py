@@ -29,7 +29,7 @@ class PollForm(Form):
         options = _options_in(typed["options"])
         closes_at = typed["closes_at"]
         if not (typed["question"] or options or closes_at):
-            if "options" in self.data:  # A page of an earlier release lacks the fields, and must not remove a poll.
+            if "options" in self.data:  # Only emptied fields remove a poll, and missing ones leave it as it is.
                 self.cleaned_data["poll"] = None
             return
         if not _are_valid(options):

@@ -61,9 +61,9 @@ def post_of(entry: PopularArticle) -> Article:
     """Return what a ranking knows of a post. That is enough for a row, but has no excerpt and no picture."""
     names = ("board_id", "title", "writer_id", "is_emptied")
     fields = {name: value for name, value in entry.items() if name in names}
-    totals = entry.get("totals", entry)
+    totals = entry["totals"]
     counts = {"like_count": totals["like_count"], "comment_count": totals["comment_count"]}
-    return cast("Article", {"id": entry["article_id"], "created_at": entry.get("created_at") or "", **fields, **counts})
+    return cast("Article", {"id": entry["article_id"], "created_at": entry["created_at"] or "", **fields, **counts})
 
 
 def with_list_items(

@@ -159,8 +159,8 @@ def _fields(pages: Iterable[Iterable[Mapping[str, Any]]], names: tuple[str, ...]
 
 
 def _pick(item: Mapping[str, Any], names: tuple[str, ...]) -> Json:
-    """Pick these fields of an item. Those that an older release of a service omits default to empty."""
-    defaults = dict.fromkeys(OPTIONAL_POST_TEXTS + OPTIONAL_COMMENT_TEXTS, "") | {"edited_by_staff": False}
+    """Pick these fields of an item. A missing optional text becomes empty."""
+    defaults = dict.fromkeys(OPTIONAL_POST_TEXTS + OPTIONAL_COMMENT_TEXTS, "")
     return {name: item[name] if name in item else defaults[name] for name in names}
 
 
