@@ -115,8 +115,8 @@ def test_an_app_reads_a_thread_marks_it_and_blocks_at_either_port(own_board: Emb
     assert on_home()["new_comments"] == 0
 
     jun_id = thread["article"]["writer_id"]
-    minji.ask("notification", "PUT", "blocks", {"user_ids": [jun_id]})
-    wait_until(lambda: jun.name in minji.get("/settings/blocks").text, "the block on the page")
+    minji.ask("web", "PUT", "blocks", {"user_ids": [jun_id]})
+    assert jun.name in minji.get("/settings/blocks").text
     assert on_home() == {}
     minji.ask("web", "DELETE", f"blocks/{jun_id}")
     assert on_home()

@@ -18,6 +18,7 @@ from service_suite import client_of
 from servicekit.consuming.positions import Step
 from servicekit.envelope import Envelope, decode, encode, format_time
 from servicekit.inbox.handling import make_inbox
+from servicekit.rest import service_key
 
 DAY = timedelta(days=1)
 
@@ -128,6 +129,13 @@ class Board:
         response = getattr(client, method)(f"/v1/{path}", **given)
         assert response.status_code in (200, 204), response.content
         return response.json() if response.content else None
+
+    def set_blocks(self, user_id: int, blocked_ids: list[str]) -> None:
+        """Send the user's blocks as the web service does."""
+        response = client_of(user_id).put(
+            "/v1/blocks", {"user_ids": blocked_ids}, "application/json", headers=service_key.headers()
+        )
+        assert response.status_code == 204, response.content
 
     def lines(self, user_id: int) -> list[dict[str, Any]]:
         """Return the member's list, which has one line for each group of notifications."""

@@ -90,11 +90,11 @@ def test_mute_beyond_the_limit_gets_a_409(board: Any, monkeypatch: pytest.Monkey
 def test_block_hides_a_persons_notifications_and_unblocking_adds_no_unseen_ones(board: Any) -> None:
     post = board.post(MINJI)
     board.comment(JUN, post)
-    board.call_api(MINJI, "put", "blocks", {"user_ids": ["2"]})
+    board.set_blocks(MINJI, ["2"])
     board.comment(CHULSU, post, "@jun")
     board.comment(JUN, post, "@민지 @철수")
     assert (board.summary(MINJI), board.unseen(MINJI), board.unseen(CHULSU)) == ([("comment", 1, False)], 1, 1)
-    board.call_api(MINJI, "put", "blocks", {"user_ids": []})
+    board.set_blocks(MINJI, [])
     assert board.unseen(MINJI) == 1
 
 
@@ -232,7 +232,7 @@ def test_title_of_a_blocked_writers_post_is_left_out(board: Any) -> None:
     board.comment(CHULSU, post, "@민지")
     board.call_api(MINJI, "put", f"mutes/{post}")
     for blocked, title in ((["2"], ""), ([], "제목")):
-        board.call_api(MINJI, "put", "blocks", {"user_ids": blocked})
+        board.set_blocks(MINJI, blocked)
         found = [
             *board.lines(MINJI),
             *board.call_api(MINJI, "get", "mutes")["items"],

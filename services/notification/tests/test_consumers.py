@@ -159,7 +159,7 @@ def test_comment_from_before_the_recipients_account_arrives_as_read(board: Any, 
 def test_deleting_an_account_erases_its_notifications_settings_and_texts(board: Any, account_goes_first: bool) -> None:
     own_post, other = board.post(JUN, title="비밀"), board.post(MINJI)
     board.call_api(JUN, "put", f"mutes/{other}")
-    board.call_api(JUN, "put", "blocks", {"user_ids": ["3"]})
+    board.set_blocks(JUN, ["3"])
     board.is_held, board.log = True, []
     board.comment(JUN, other, "비밀 @철수")
     board.comment(CHULSU, own_post, parent=board.comment(MINJI, own_post))

@@ -10,7 +10,6 @@ READING_SERVER = "article:reading:server"  # The identity of the server that has
 # A hash from member id to the count of unseen notifications, without zeros, and a channel with "MEMBER COUNT" for each change.
 UNSEEN_COUNTS = "notification:unseen"
 UNREAD_THREADS = "notification:threads"  # Likewise, with each member's Bloom filter of the posts with unread notifications.
-BLOCK_CHANGES_CHANNEL = "block-changes"  # Announces changes of members' blocks, for web to collect.
 
 # Web writes this, and popular reads it.
 TIME_ZONE = "board_web:time-zone"

@@ -14,6 +14,7 @@ from board_rules.reading.routes import scope_of
 from django.db.models import Q
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
+from rest_framework.exceptions import PermissionDenied
 from rest_framework.permissions import IsAdminUser, IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -311,10 +312,11 @@ class MuteView(OwnView):
 class BlocksView(OwnView):
     @extend_schema(request=BlocksInput, responses={204: None})
     def put(self, request: Request) -> Response:
-        """Replace the caller's list of blocked users. The pages and the board's other routes follow after a moment."""
-        # The key grants nothing here, so it is not checked. During an outage of Valkey, web's key may not match.
-        by_web = service_key.META_NAME in request.META
-        services.blocks_set(caller_of(request).id, set(body_of(request, BlocksInput)["user_ids"]), by_web=by_web)
+        """Replace this service's copy of the caller's blocked users. Only the web service, which owns the blocks, calls this."""
+        # Any key will do, because a caller changes only their own copy, and web's key may not match while Valkey is down.
+        if service_key.META_NAME not in request.META:
+            raise PermissionDenied("the web service owns the blocks; send PUT /v1/blocks to the board's address")
+        services.blocks_set(caller_of(request).id, set(body_of(request, BlocksInput)["user_ids"]))
         return Response(status=204)
 
 

@@ -1,33 +1,13 @@
-"""Keeps the changes of blocks that programs send to this service's own port, until the web service has collected them.
+"""Hands the web service the changes of blocks that releases up to 1.4.0 accepted at this service's own port.
 
-Web owns the blocks. A change applies to the copy here at once, and outlasts any list that web
-sends before it has collected the change.
+Web owns the blocks. A stored change outlasts any list that web sends before it has collected the change.
 """
 
-from board_rules.valkey_names import BLOCK_CHANGES_CHANNEL
-from django.db import transaction
 from servicekit.db.sqlite_lock import write_lock
-from servicekit.outbox.waking import publish_wakeup
-from servicekit.rest.problems import Unavailable
 
-from notification import selectors
 from notification.models import BlockChange
 
-PENDING_MAX = 500  # For one member. It is also the size of a batch, so one batch has all changes of a member.
-
-
-def record(member_id: int, blocked_ids: set[int]) -> None:
-    """Record how a program's list differs from the copy. Call it in a transaction. Raises Unavailable beyond PENDING_MAX."""
-    changed_ids = blocked_ids ^ selectors.blocked_by(member_id)
-    pending = BlockChange.objects.filter(member_id=member_id)
-    # A new row has a new id, so the acknowledgement of an earlier change does not remove it.
-    pending.filter(blocked_id__in=changed_ids).delete()
-    if pending.count() + len(changed_ids) > PENDING_MAX:
-        raise Unavailable("the web service has not collected this member's earlier changes of blocks")
-    BlockChange.objects.bulk_create(
-        BlockChange(member_id=member_id, blocked_id=user_id, is_blocked=user_id in blocked_ids) for user_id in changed_ids
-    )
-    transaction.on_commit(lambda: publish_wakeup(BLOCK_CHANGES_CHANNEL))
+BATCH_SIZE = 500  # No more were stored for one member, so one batch has all changes of a member.
 
 
 def applied_to(member_id: int, blocked_ids: set[int]) -> set[int]:
@@ -41,7 +21,7 @@ def applied_to(member_id: int, blocked_ids: set[int]) -> set[int]:
 def next_batch(member_id: int | None = None) -> list[BlockChange]:
     """Return changes of one member, or of all. Lifted blocks come first, because they make room in a full list."""
     changes = BlockChange.objects.all() if member_id is None else BlockChange.objects.filter(member_id=member_id)
-    return list(changes.order_by("member_id", "is_blocked", "id")[:PENDING_MAX])
+    return list(changes.order_by("member_id", "is_blocked", "id")[:BATCH_SIZE])
 
 
 def acknowledge(change_ids: list[int]) -> None:

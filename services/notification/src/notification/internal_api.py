@@ -148,7 +148,7 @@ class BlockChangeListOutput(serializers.Serializer[Any]):
 
 
 class BlockChangesView(APIView):
-    """The blocks that programs have set or lifted at this service's own port. Each stays here until it is acknowledged."""
+    """The blocks that were set or lifted at this service's own port up to 1.4.0. Each stays until it is acknowledged."""
 
     permission_classes = (HasServiceKey,)
 

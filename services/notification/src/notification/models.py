@@ -225,7 +225,7 @@ class Block(models.Model):
 
 
 class BlockChange(models.Model):
-    """A block that a program has set or lifted at this service's own port. It is deleted once the web service has it."""
+    """A block that was set or lifted at this service's own port up to 1.4.0. It is deleted once the web service has it."""
 
     member_id = models.BigIntegerField(db_index=True)
     blocked_id = models.BigIntegerField()

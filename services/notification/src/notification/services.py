@@ -134,13 +134,10 @@ def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:
             Mute.objects.get_or_create(member_id=member_id, article_id=article_id, defaults={"since": _now()})
 
 
-def blocks_set(member_id: int, blocked_ids: Collection[int], *, by_web: bool = False) -> None:
+def blocks_set(member_id: int, blocked_ids: Collection[int]) -> None:
     """Replace the member's list of blocked users. The notifications from somebody who is unblocked come back as already read."""
     with _changing(member_id):
-        if by_web:
-            blocked_ids = block_changes.applied_to(member_id, set(blocked_ids))
-        else:
-            block_changes.record(member_id, set(blocked_ids))
+        blocked_ids = block_changes.applied_to(member_id, set(blocked_ids))
         lifted_blocks = Block.objects.filter(member_id=member_id).exclude(blocked_id__in=blocked_ids)
         hidden_rows = Notification.objects.filter(recipient_id=member_id, actor_id__in=lifted_blocks.values("blocked_id"))
         hidden_rows.update(is_seen=True, is_read=True)

@@ -75,7 +75,7 @@ def test_blocks_that_cannot_be_read_or_collected_are_an_error(monkeypatch, caplo
     with without_table(ChangedBlocks):
         assert not blocks.send_all()
     assert "not sent" in errors_with_traceback(caplog.records)
-    monkeypatch.setattr(blocks, "WakeupListener", lambda channel: Mock(wait=Mock(side_effect=[True, SystemExit])))
+    monkeypatch.setattr(blocks, "time", Mock(sleep=Mock(side_effect=[None, SystemExit])))
     monkeypatch.setattr(block_collector, "collect", query_missing_table)
     with pytest.raises(SystemExit):
         blocks._keep_collecting()

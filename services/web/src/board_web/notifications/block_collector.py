@@ -1,4 +1,4 @@
-"""Collects the blocks that programs have set or lifted at the notification service's own port (ADR 0190).
+"""Collects the blocks that were set or lifted at the notification service's own port, up to release 1.4.0 (ADR 0190).
 
 A change is acknowledged only after it is stored, and storing it again is harmless, so a crash loses nothing.
 """

@@ -10,10 +10,8 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from board_rules.valkey_names import BLOCK_CHANGES_CHANNEL
 from django.db import Error, connection, transaction
 from servicekit.db.long_lists import long_list
-from servicekit.outbox.waking import WakeupListener
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.outages import log_failure
 
@@ -25,7 +23,7 @@ from board_web.notifications.models import ChangedBlocks
 
 log = logging.getLogger(__name__)
 RETRY_SECONDS = 2.0
-_POLL_SECONDS = 60.0  # Polling for the changes of programs only covers lost wake-ups.
+_POLL_SECONDS = 60.0  # Changes may appear after the start, from a restored backup or during a rolling upgrade.
 # Lists are sent one at a time, or an older one could arrive last.
 _sending = threading.Lock()
 _has_failed = threading.Event()  # Wakes up the retry thread.
@@ -34,7 +32,7 @@ _has_failed = threading.Event()  # Wakes up the retry thread.
 @contextmanager
 def changing(user: User) -> Iterator[None]:
     """Wrap a change of this member's blocks in a transaction, and send the new list afterwards."""
-    # What a program has sent to the notification service came earlier, and must not undo this change later.
+    # The changes that the notification service has stored came earlier, and must not undo this one later.
     with suppress(Refused, Unavailable):
         block_collector.collect(user)
     with transaction.atomic():
@@ -75,12 +73,10 @@ def send_all() -> bool:
 
 
 def _keep_collecting() -> None:
-    """Collect the changes of programs after the start and after each wake-up. Failures are retried with exponential backoff."""
-    listener = WakeupListener(BLOCK_CHANGES_CHANNEL)
+    """Poll for the changes that the notification service has stored. Failures are retried with exponential backoff."""
     wait_seconds = RETRY_SECONDS
     while True:
-        if listener.wait(wait_seconds):
-            wait_seconds = RETRY_SECONDS
+        time.sleep(wait_seconds)
         try:
             while block_collector.collect():
                 _has_failed.set()  # The retry thread sends the resulting lists.
@@ -92,7 +88,7 @@ def _keep_collecting() -> None:
 
 
 def follow() -> None:
-    """Start a thread that sends pending changes, also those of an earlier process, and one that collects those of programs."""
+    """Start a thread that sends pending changes, also those of an earlier process, and one that runs `block_collector`."""
 
     def run() -> None:
         while _has_failed.wait():

@@ -45,7 +45,7 @@ def mute_set(user: User, article_id: int, *, muted: bool) -> None:
 
 
 def blocks_set(user: User, blocked_ids: list[str]) -> None:
-    """Replace the service's copy. The service key tells it that this list is web's own, and need not be handed back."""
+    """Replace the service's copy. It refuses a list without the service key."""
     url = f"{settings.NOTIFICATION_URL}/v1/blocks"
     ask("PUT", url, user=user, body={"user_ids": blocked_ids}, headers=service_key.headers())
 
