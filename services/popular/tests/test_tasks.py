@@ -223,3 +223,8 @@ def test_prune_logs_a_valkey_outage(monkeypatch: pytest.MonkeyPatch, caplog: pyt
     monkeypatch.setattr(Redis, "execute_command", Mock(side_effect=RedisConnectionError))
     tasks.prune()
     assert "not all old articles were removed: valkey: " in caplog.text
+
+
+def test_the_tasks_keep_the_names_that_queues_store(settings: Any) -> None:
+    assert (tasks.compare.name, tasks.prune.name) == ("popular.tasks.compare", "popular.tasks.prune")
+    assert {tasks.compare.name, tasks.prune.name} <= settings.JOBS.keys()

@@ -20,7 +20,7 @@ log = logging.getLogger(__name__)
 PAGE_SIZE = 500
 
 
-@shared_task
+@shared_task(name="popular.tasks.compare")
 def compare() -> None:
     """Compare the projection with the article and comment services, and repair what differs (reconciliation)."""
     owners = [  # The services that own the data: a name, the URL of a list, and the id field of its items.
@@ -34,7 +34,7 @@ def compare() -> None:
     Comparison(store, projection.ARTICLE, rules, owners, log_is_read).run()
 
 
-@shared_task
+@shared_task(name="popular.tasks.prune")
 def prune() -> None:
     """Remove the articles that are too old for every list, so that Valkey does not grow with everything ever written."""
     store, cursor, now = live_store(), None, timezone.now()

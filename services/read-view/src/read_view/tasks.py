@@ -17,7 +17,7 @@ log = logging.getLogger(__name__)
 TEXTS_MAX = 10_000
 
 
-@shared_task
+@shared_task(name="read_view.tasks.compare")
 def compare() -> None:
     """Compare the projection with the article and comment services, which own the data, and repair what differs.
 
@@ -33,7 +33,7 @@ def compare() -> None:
     Comparison(store, projection.ARTICLE, projection, owners, log_is_read, check_entries=partial(drop_wrong, store)).run()
 
 
-@shared_task
+@shared_task(name="read_view.tasks.prune")
 def prune() -> None:
     """Drop the whole texts of all but the newest articles, so that Valkey does not hold everything that was ever written."""
     store = live_store()

@@ -62,7 +62,7 @@ def pause_after(age: timedelta) -> timedelta:
 class Kind(Generic[E]):
     """A type of durable task. `work` finishes a row or raises an exception, and is retried until the row is `timeout` old."""
 
-    task: str  # The name of the Celery task.
+    task: str  # The name of the Celery task. Outbox rows and queues store it, so it must never change.
     model: type[E]
     work: Callable[[E], None]
     timeout: timedelta

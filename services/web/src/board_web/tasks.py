@@ -13,31 +13,31 @@ from board_web.personal.export_files import EXPORTS
 from board_web.task_rows import Kind
 
 
-@shared_task(bind=True, max_retries=None)
+@shared_task(name=RESET_MAILS.task, bind=True, max_retries=None)
 def send_reset_mail(task: Task) -> None:
     """Send the requested password reset links."""
     _attempt(task, RESET_MAILS)
 
 
-@shared_task(bind=True, max_retries=None)
+@shared_task(name=EXPORTS.task, bind=True, max_retries=None)
 def export_data(task: Task) -> None:
     """Write a user's data export."""
     _attempt(task, EXPORTS)
 
 
-@shared_task(bind=True, max_retries=None)
+@shared_task(name=CONFIRMATIONS.task, bind=True, max_retries=None)
 def send_confirmation(task: Task) -> None:
     """Send the link that confirms an address."""
     _attempt(task, CONFIRMATIONS)
 
 
-@shared_task(bind=True, max_retries=None)
+@shared_task(name=BATCHES.task, bind=True, max_retries=None)
 def send_notification_mail(task: Task) -> None:
     """Send a batch of the notification mails that are due."""
     _attempt(task, BATCHES)
 
 
-@shared_task(bind=True, max_retries=None)
+@shared_task(name=APPROVALS.task, bind=True, max_retries=None)
 def send_approval_mail(task: Task) -> None:
     """Tell an applicant that their account has been approved."""
     _attempt(task, APPROVALS)
