@@ -28,6 +28,7 @@ from board_web.personal.leaving import account_delete
 from django.apps import apps
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import connection
+from django.db.migrations.loader import MigrationLoader
 from django.test import Client
 from page_visitor import PASSWORD, Visitor
 from PIL import Image
@@ -98,13 +99,35 @@ def test_accounts_of_release_0_12_keep_their_names_and_their_protection(guest: V
     old_skeletons = {"Lan": "lan", "Marnie": "mamie", "Lisa Lée": "lisalee", "Kjær": "kjær", "Kjaer": "kjaer"}
     for number, (name, skeleton) in enumerate(old_skeletons.items(), 1):
         User.objects.create(id=number, name=name, folded_name=name.lower(), skeleton=skeleton, created_at=now())
-    # Old skeletons must already block look-alikes, because during an upgrade an old process may still write them.
-    assert send("/v1/accounts", "lisalee").json()["errors"][0]["code"] == "name_similar"
     # After the migration's data step, the accounts still exist. Only true look-alikes of their names are refused (409).
     import_module("board_web.accounts.migrations.0008_names_in_any_script").fill(apps, SimpleNamespace(connection=connection))
     assert [guest.get(f"/u/{quote(name)}").status for name in old_skeletons] == [200] * len(old_skeletons)
     assert [send("/v1/accounts", name).status_code for name in ("Ian", "Mamie", "lisalee", "Marn.ie")] == [201, 201, 409, 409]
     assert "Lisa Lée" in guest.get("/members?q=salee").text
+
+
+def test_accounts_that_release_0_12_created_during_a_rolling_upgrade_get_their_keys(guest: Visitor) -> None:
+    account_create(name="Kjaer", password=PASSWORD)
+    # Each name has the skeleton that release 0.12 stored. By today's rules, Kjær looks like the account above, and Bræ like Brae.
+    old_skeletons = {"Marnie": "mamie", "Lisa Lée": "lisalee", "Kjær": "kjær", "Bræ": "bræ", "Brae": "brae"}
+    for number, (name, skeleton) in enumerate(old_skeletons.items(), 1):
+        User.objects.create(id=number, name=name, folded_name=name.lower(), skeleton=skeleton, created_at=now())
+    User.objects.create(id=7, name="-", folded_name="#7", created_at=now())  # An imported author.
+    state = MigrationLoader(connection).project_state(("accounts", "0018_missing_plain_names"))
+    import_module("board_web.accounts.migrations.0018_missing_plain_names").fill(
+        state.apps, SimpleNamespace(connection=connection)
+    )
+    assert list(User._base_manager.order_by("id").values_list("name", "skeleton", "plain_name")) == [
+        ("Marnie", "marnie", "marnie"),
+        ("Lisa Lée", "LisaLee", "lisalee"),
+        ("Kjær", None, "kjær"),
+        ("Bræ", "brae", "bræ"),
+        ("Brae", None, "brae"),
+        ("-", None, ""),
+        ("Kjaer", "kjaer", "kjaer"),
+    ]
+    assert [guest.get(f"/u/{quote(name)}").status for name in old_skeletons] == [200] * len(old_skeletons)
+    assert [send("/v1/accounts", name).status_code for name in ("lisalee", "Marn.ie", "Br.ae", "Mamie")] == [409, 409, 409, 201]
 
 
 def test_login_by_email_shares_the_rate_limit_of_the_account_name(guest: Visitor) -> None:

@@ -36,9 +36,9 @@ class User(AbstractBaseUser):
     name = models.CharField(max_length=NAME_MAX)
     # `name_keys.fold(name)`: the name normalized for case and width.
     folded_name = models.CharField(max_length=NAME_MAX, unique=True)
-    # `name_keys.skeleton(name)`: equal for look-alike names. None if an older account already had the same skeleton.
+    # `name_keys.skeleton(name)`: equal for look-alike names. None if another account already had the same skeleton.
     skeleton = models.CharField(max_length=KEY_MAX, unique=True, null=True)
-    # `name_keys.plain(name)`: the name without accents. Empty if release 0.12 created the account during a rolling upgrade.
+    # `name_keys.plain(name)`: the name without accents. Empty in the row of an imported author.
     plain_name = models.CharField(max_length=KEY_MAX, default="", db_default="", db_index=True)
     # Optional, for logging in and for mail. It is never shown to others or put into an event.
     email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")

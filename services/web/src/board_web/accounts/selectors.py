@@ -65,9 +65,7 @@ def names_near(typed: str) -> list[str]:
     if not could_be_stored(typed):
         return []
     shape, letters = skeleton(typed.strip()[:TYPED_MAX]), plain(typed)
-    # Accounts made by an older release have no plain name and an outdated skeleton. So fetch those too, and recompute both keys.
-    names = User.objects.filter(Q(skeleton=shape) | Q(plain_name__in=[letters, ""])).values_list("name", flat=True)
-    return [name for name in names if skeleton(name) == shape or plain(name) == letters]
+    return list(User.objects.filter(Q(skeleton=shape) | Q(plain_name=letters)).values_list("name", flat=True))
 
 
 def names_of(user_ids: Iterable[int]) -> dict[int, str | None]:
