@@ -37,12 +37,14 @@ def variables_expanded(root: Path) -> set[str]:
     return found
 
 
-def rendered_names(root: Path, name: str, members: list[str] | bool = True) -> Iterator[str]:
+def rendered_names(root: Path, name: str, members: list[str] | bool | None = None) -> Iterator[str]:
     """Yield the dotted names that `::: name` shows in the API reference: a module's public names, and their members.
 
     `members` is the option of mkdocstrings: a list of names, or whether all or none are shown. It applies only to the top level.
     """
     yield name
+    if members is None:
+        members = not _hides_unlisted_members(root)
     children = _children(root, name)
     if members is not True:
         public = members or []
@@ -53,6 +55,11 @@ def rendered_names(root: Path, name: str, members: list[str] | bool = True) -> I
     for child in public:
         if not child.startswith("_") and child not in ("log", "Meta"):
             yield from rendered_names(root, f"{name}.{child}")
+
+
+@cache
+def _hides_unlisted_members(root: Path) -> bool:
+    return 'filters: ["!.*"]' in (root / "mkdocs.yml").read_text("utf-8")
 
 
 def is_defined(root: Path, name: str) -> bool:

@@ -86,7 +86,7 @@ def python_names(release: Path) -> tuple[set[str], set[str]]:
         names |= {f"{module}.{name}" for name in re.findall(r"(?:^|[(,])\s*(\w+)", imported)}
     for name, block in mentioned(release, r"^::: (\S+)\n((?: .*\n)*)"):
         options = yaml.safe_load(block)["options"] if block else {}
-        names |= set(rendered_names(release, name, options.get("members", True)))
+        names |= set(rendered_names(release, name, options.get("members")))
     settings = {"DJANGO_SETTINGS_MODULE": "sample_service.settings", "DATABASE_URL": "sqlite:////dev/null"}
     done = run(
         "python", "-c", RESOLVE, *names, PYTHONPATH=os.pathsep.join([f"{ROOT}/libs/servicekit/tests", *sys.path]), **settings
@@ -177,6 +177,11 @@ def test_only_a_whole_name_in_code_format_announces_a_break() -> None:
     notes = "BOARD_A, `BOARD_A_URL`, `servicekit.outbox`, `./board up --detach`"
     missing = {"BOARD_A", "servicekit.outbox.publish", "board up", "board up --detach"}
     assert unannounced(missing, notes) == ["BOARD_A", "board up", "servicekit.outbox.publish"]
+
+
+def test_a_member_that_the_reference_does_not_list_is_not_promised() -> None:
+    names = set(rendered_names(ROOT, "servicekit.projections", ["ProjectionStore"]))
+    assert names == {"servicekit.projections", "servicekit.projections.ProjectionStore"}
 
 
 def test_a_variable_exists_only_where_code_reads_it(tmp_path: Path) -> None:
