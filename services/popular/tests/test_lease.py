@@ -102,12 +102,13 @@ def test_short_timeout_is_used_only_while_the_site_is_known_to_be_public(
 
 
 @pytest.mark.parametrize(
-    ("variable", "announced", "is_read"), [("", None, True), ("", MEMBERS, False), ("Members", EVERYBODY, False)]
+    ("variable", "announced", "is_read"),
+    [("", EVERYBODY, True), ("", None, False), ("", MEMBERS, False), ("Members", EVERYBODY, False)],
 )
-def test_missing_policy_route_means_public_unless_the_variable_or_valkey_says_private(
+def test_without_the_policy_a_site_is_public_only_if_valkey_says_so(
     reading: Reading, monkeypatch: pytest.MonkeyPatch, variable: str, announced: str | None, is_read: bool
 ) -> None:
-    """`_ask` returns None when the article service is of an earlier release, which has no route for the policy."""
+    """`_ask` returns None for a 404, as from a wrong ARTICLE_URL."""
     monkeypatch.setattr(leases, "_ask", Mock(return_value=None))
     monkeypatch.setenv("BOARD_READING", variable)
     if announced:

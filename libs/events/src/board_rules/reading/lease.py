@@ -135,7 +135,7 @@ class Lease:
             policy = Policy(response["site"], boards, response["revision"])
             if policy != self._revision.policy:
                 self._revision = _Revision(policy)
-        is_known = response is not None or self._stays_public(lacks_route=has_responded)  # A response of None was a 404.
+        is_known = response is not None or self._stays_public()
         if is_known:
             self._valid_until = start_time + VALID_SECONDS
         now = time.monotonic()
@@ -143,11 +143,11 @@ class Lease:
         self._renew_at = min(now + RENEW_SECONDS, self._valid_until) if is_known else now + RETRY_SECONDS
         return has_responded
 
-    def _stays_public(self, *, lacks_route: bool) -> bool:
+    def _stays_public(self) -> bool:
         """Whether the site still counts as public after a failed fetch. It never does once this process has seen it private."""
         if self._revision is not _UNKNOWN and not self._revision.policy.is_public:
             return False
-        is_public = _infer_public(lacks_route=lacks_route)
+        is_public = _infer_public()
         if is_public is False:
             self._valid_until, self._revision = -math.inf, _PRIVATE
         elif is_public and self._revision is _UNKNOWN:
@@ -155,14 +155,14 @@ class Lease:
         return bool(is_public)
 
 
-def _infer_public(*, lacks_route: bool = False) -> bool | None:
+def _infer_public() -> bool | None:
     """Whether nothing is private, as far as that is known without the article service's policy. None if it is not known.
 
-    BOARD_READING=members makes the site private. If Valkey does not know, the site is public when it cannot have private boards:
-    the article service is too old to have the policy's route (`lacks_route`), or READING_CHECKS is not set (`mode.is_strict`).
+    BOARD_READING=members makes the site private. If Valkey does not know, the site is public when it cannot have private boards,
+    because READING_CHECKS is not set (`mode.is_strict`).
     """
     says_public = os.environ.get("BOARD_READING", "").lower() != MEMBERS and announcements.says_public()
-    return True if says_public is None and (lacks_route or not mode.is_strict()) else says_public
+    return True if says_public is None and not mode.is_strict() else says_public
 
 
 lease = Lease()

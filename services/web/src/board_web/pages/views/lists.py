@@ -174,7 +174,7 @@ def _fetch_and_share(
     else:
         page = board.articles(board_id=query.board_id, page_size=query.size, sort=query.sort, cursor=query.cursor)
     add_views(page.get("pinned", []) + page["items"])
-    today = part_or_none(popular_future) if popular_future is not None else PopularList(items=[])
+    today = part_or_none(popular_future) if popular_future is not None else PopularList(items=[], weights=None)
     if today is not None:
         shared.put((page, today))
     return page, today
