@@ -3,8 +3,9 @@
 import pytest
 from board_events import article
 from event_histories import History
+from redis import Redis
 from servicekit.consuming import ConsumerGroup, Step
-from servicekit.projections import Change, DocumentProjection
+from servicekit.projections import Change, DocumentProjection, ProjectionStore
 
 STORED = {"title": "t", "entries": {"stored": 1}}
 
@@ -14,7 +15,8 @@ def after(handler, document=STORED):
     handlers = {article.CREATED: handler}
     keys = ["stored", "missing"]
     projection = DocumentProjection(1, handlers, Change, entry_keys=lambda *_: keys, group=ConsumerGroup("test", []))
-    change = projection.into(None)._effect(Step("article-topic", 0, 0, 1), History("100").create()).decide(document)
+    unconnected = ProjectionStore(Redis(port=1), "test", 1)
+    change = projection.into(unconnected)._effect(Step("article-topic", 0, 0, 1), History("100").create()).decide(document)
     return change and change.document
 
 

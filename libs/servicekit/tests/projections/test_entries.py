@@ -6,7 +6,8 @@ from servicekit.projections.entries import EntryNotLoaded, with_checks, without_
 
 def test_a_first_document_is_false_and_its_entries_are_checked() -> None:
     first = with_checks({}, ["like:7"])
-    assert not first and first["entries"].get("like:7") is None
+    assert (bool(first), first == {}, first != {}) == (False, True, False)
+    assert first["entries"].get("like:7") is None
     with pytest.raises(EntryNotLoaded):
         first["entries"].get("like:8")
     assert without_checks(first) == {}

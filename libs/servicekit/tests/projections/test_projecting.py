@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from event_histories import posts
+from redis import Redis
 from servicekit.consuming import ConsumerGroup, Step
 from servicekit.projections import Change, DocumentProjection, ProjectionStore, projecting
 
@@ -28,15 +29,19 @@ def addresses(store, *subjects):
     return [found.event for found in store.read("article", subjects).found]
 
 
-def test_a_store_cannot_override_apply() -> None:
-    class Auditing:
+def test_a_store_cannot_override_apply(store) -> None:
+    class Auditing(ProjectionStore):
         def apply(self, *arguments):
             pass
 
-    with pytest.raises(TypeError, match=r"Direct must not override `apply`.* move the code into the handlers"):
-        type("Direct", (ProjectionStore,), {"apply": Auditing.apply})
-    with pytest.raises(TypeError, match="Mixed must not override `apply`"):
-        type("Mixed", (Auditing, ProjectionStore), {})
+    class Wrapper:
+        writer, apply = store.writer, Auditing.apply
+
+    projection = DocumentProjection(2, {}, Change, group=ConsumerGroup("test", ["article-topic"]))
+    store.apply = print
+    for overriding in (Auditing(Redis(port=1), "test", 2), Wrapper(), store):
+        with pytest.raises(TypeError, match=r"must not override `apply`.* move the code into the handlers"):
+            projection.into(overriding)
 
 
 @pytest.mark.parametrize("offset", [8, None])

@@ -57,11 +57,17 @@ class CheckedEntries(MutableMapping[str, Any]):
         return CheckedEntries(self.found, self._loaded_keys)
 
 
-class _EmptyDocument(dict[str, Any]):
-    """An empty document with its `CheckedEntries`. It is false, so that `if not document` finds a subject's first event."""
+class _EmptyDocument(dict[str, Any]):  # noqa: PLW1641 - a dict has no hash
+    """An empty document with its `CheckedEntries`. It is false and equals `{}`, so a handler can tell a subject's first event."""
 
     def __bool__(self) -> bool:
         return False
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, dict) and not other
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
 
 
 def with_checks(document: Document, loaded_keys: Iterable[str]) -> Document:

@@ -86,6 +86,12 @@ class Projecting:
     """A `DocumentProjection` that is bound to a store. It implements `servicekit.consuming.Projection`."""
 
     def __init__(self, projection: DocumentProjection, store: ProjectionStore) -> None:
+        # Comparing the functions finds an override in a subclass, in a wrapper and on the instance.
+        if getattr(store.apply, "__func__", None) is not ProjectionStore.apply:
+            raise TypeError(
+                f"{type(store).__name__} must not override `apply`, because a DocumentProjection writes without calling it; "
+                "move the code into the handlers, or implement servicekit.consuming.Projection"
+            )
         self.store = store
         self.types: Container[str] = projection.handlers.keys()
         self.topics = projection.topics

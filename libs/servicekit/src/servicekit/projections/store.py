@@ -74,14 +74,6 @@ class ProjectionStore:
         # `Projecting` hands its events straight to this part, which also takes several at once.
         self.writer = Writer(client, self._keys, self._format, self._generations, tell)
 
-    def __init_subclass__(cls) -> None:
-        super().__init_subclass__()
-        if cls.apply is not ProjectionStore.apply:
-            raise TypeError(
-                f"{cls.__name__} must not override `apply`, because a DocumentProjection writes its events without calling it; "
-                "move the code into the handlers, or implement servicekit.consuming.Projection"
-            )
-
     # What a consumer needs.
 
     def adopt(self) -> None:
