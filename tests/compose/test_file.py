@@ -17,6 +17,9 @@ import pytest
 import yaml
 from board_cli.compose import listings
 from board_cli.services import ROOT, SERVICES
+from peers.earlier import export
+from prerequisites import needs_clone
+from release_history import commit_of, last_release
 
 from .conftest import BROKER_PORTS, BROKERS, METRICS_PORTS, ONCE, PORTS, RUNNING, Project
 
@@ -263,6 +266,24 @@ def test_a_new_service_changes_nothing_that_a_broker_or_store_depends_on(clone: 
         assert after[name]["image"] in ("board/broker", "board/secrets", "board/valkey", "postgres:17")
         assert after[name].get("build", {}).get("target") in (None, "broker", "secrets", "valkey")
         unchecked.extend(after[name].get("depends_on", {}))
+
+
+@needs_clone
+def test_the_last_releases_containers_keep_their_names_volumes_and_ports(clone: Path, tmp_path_factory) -> None:
+    """A renamed project or volume would start an upgraded board empty."""
+    released = tmp_path_factory.mktemp("released")
+    export(commit_of(last_release().name), released, "deploy/compose", "docker-compose*")
+    before, after = configuration(released), configuration(clone)
+
+    def volumes(container: dict[str, Any]) -> set[tuple[str, str]]:
+        return {(mount.get("source"), mount["target"]) for mount in container.get("volumes", []) if mount["type"] == "volume"}
+
+    assert after["name"] == before["name"]
+    assert after["volumes"].items() >= before["volumes"].items()
+    for name, old in before["services"].items():
+        new = after["services"][name]
+        assert volumes(new) >= volumes(old), name
+        assert new.get("ports") == old.get("ports"), name
 
 
 def test_an_override_file_can_copy_a_container_without_its_ports(clone: Path) -> None:
