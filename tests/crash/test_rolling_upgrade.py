@@ -1,6 +1,7 @@
 """Rolling upgrade test: three brokers of an earlier commit restart on today's code under load, then a feature level is raised.
 
 The feature is `transaction.version`, which the earlier brokers lack, so it can be raised only when all nodes are upgraded.
+This tests feature levels, which needs brokers that lack one. A rolling upgrade is promised only from the last release.
 `visible` returns the committed values of each partition.
 """
 

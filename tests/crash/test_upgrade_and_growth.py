@@ -1,4 +1,7 @@
-"""Upgrades a cluster from an old release node by node under load, then adds a broker and enables the dynamic quorum (KIP-853)."""
+"""Upgrades a cluster from an old release node by node under load, then adds a broker and enables the dynamic quorum (KIP-853).
+
+This tests feature levels, which needs brokers that lack one. A rolling upgrade is promised only from the last release.
+"""
 
 from collections import Counter
 from contextlib import ExitStack

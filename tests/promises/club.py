@@ -35,14 +35,16 @@ Notification.objects.update(at=F("at") + timedelta(days=36500))
 AGE_THE_MAIL = """
 from datetime import timedelta
 from django.db.models import F
-from board_web.mail.models import ResetMail
+from django.apps import apps
+ResetMail = apps.get_model("personal", "ResetMail")
 assert ResetMail.objects.update(created_at=F("created_at") - timedelta(hours=1)) == 1
 """
 # The request is neither given up nor overdue, so only the task that the release stored can send the mail.
 KEEP_MAIL_WAITING = """
 from datetime import timedelta
 from django.utils import timezone
-from board_web.mail.models import ResetMail
+from django.apps import apps
+ResetMail = apps.get_model("personal", "ResetMail")
 later = timezone.now() + timedelta(days=36500)
 assert ResetMail.objects.update(created_at=later, due_at=later) == 1
 """

@@ -24,19 +24,22 @@ for name in {(STAFF, MEMBER)}:
     print(keys.token_for(models.User.objects.get(name=name), timedelta(days=36500)))
 """
 SUBSCRIBE = f"""
-from board_web.mail.models import Subscription
+from django.apps import apps
+Subscription = apps.get_model("personal", "Subscription")
 assert Subscription.objects.filter(user__name={MEMBER!r}).update(confirmed_email="marnie@example.org") == 1
 """
 COUNT_MAIL_ITEMS = """
-from board_web.mail.models import MailItem
+from django.apps import apps
+MailItem = apps.get_model("personal", "MailItem")
 print(MailItem.objects.count())
 """
 # The digest is due when today's code starts, and is never too old to be sent.
 KEEP_DIGEST_WAITING = """
 from datetime import timedelta
 from django.utils import timezone
-from board_web.mail.models import ConfirmationMail
-from board_web.mail.models import MailItem
+from django.apps import apps
+ConfirmationMail = apps.get_model("personal", "ConfirmationMail")
+MailItem = apps.get_model("personal", "MailItem")
 ConfirmationMail.objects.all().delete()
 assert MailItem.objects.exclude(due_at=None).update(due_at=timezone.now(), at=timezone.now() + timedelta(days=36500)) == 3
 """

@@ -32,7 +32,7 @@ def copy_into(layout: Layout, environment: Mapping[str, str]) -> None:
         return
     template = _template_in(Path(environment[VARIABLE]))
     for service in OWNERS:
-        shutil.copytree(template.database_file(service).parent, layout.paths.database_file(service).parent)
+        shutil.copytree(template.paths.database_file(service).parent, layout.paths.database_file(service).parent)
     _set_beginning(layout)
 
 

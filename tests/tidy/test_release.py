@@ -27,7 +27,7 @@ FILES = {
     "cli/src/board_cli/__init__.py": '__version__ = "0.9.0"\n',
     "deploy/helm/board/Chart.yaml": "version: 0.9.0\nappVersion: 0.9.0\n",
     "docker-compose.yml": 'tags: ["board${BOARD_NUMBER:-}/popular:0.9.0"]\n',
-    "deploy/compose/services.yml": 'tags: ["board${BOARD_NUMBER:-}/read-view:0.9.0"]\n',
+    "deploy/compose/infrastructure.yml": 'tags: ["board${BOARD_NUMBER:-}/read-view:0.9.0"]\n',
     "CHANGELOG.md": "## 0.11.0\n\n## 0.10.0\n\n### Polls\n\n- They close.\n\n## 0.9.0\n\n- Search.\n",
     "docs/upgrading.md": "|---|---|---|\n| 0.9.0 | this release | 2: search |\n| 0.8.0 | `aaaaaaaa` | 1 |\n",
     "libs/events/tests/test_compatibility.py": "print('{\"created\": 1}')\n",
@@ -107,7 +107,7 @@ def test_a_new_data_format_gets_a_fixture_and_changed_schemas_a_copy(repository:
         ("0.11.0", "", "'## 0.11.0'"),
         ("0.12.0", "", "'## 0.12.0'"),
         ("0.10.0", "git tag v0.10.0", "the tag v0.10.0 exists"),
-        ("0.10.0", "echo >deploy/compose/services.yml && git commit -am Moved.", "deploy/compose/*.yml lacks the version"),
+        ("0.10.0", "echo >deploy/compose/infrastructure.yml && git commit -am Moved.", "deploy/compose/*.yml lacks the version"),
         ("0.10.0", "echo 'exit(\"a break\")' >tests/promises/public_api.py && git commit -am Broken.", "a break"),
         ("--gate", "echo changed >code", " M code"),
         ("--tags", "", "lacks the release aaaaaaaa"),
@@ -157,7 +157,7 @@ def released(repository: Path) -> Path:
     (repository / ".ci/run").touch(0o755)
     table = f"| 0.10.0 | next | 3 |\n| 0.9.0 | `{first}` | 2 |\n"
     parts = {".ci/run": '#!/bin/sh\neval "$PART"\n', "tools/release_pins.py": "import os\nos.execl('.ci/run', 'run', 'pins')\n"}
-    commit(repository, {"docs/upgrading.md": table, ".gitignore": "dist\n", **parts})
+    commit(repository, {"docs/upgrading.md": table, ".gitignore": "__pycache__\ndist\n", **parts})
     assert release.main(["0.10.0"]) == 0
     git(repository, "tag", "--delete", "v0.10.0")
     return repository
