@@ -15,8 +15,8 @@ def run(arguments: argparse.Namespace) -> int:
         command.append(arguments.command_config)
     environment = {name: value for name, value in os.environ.items() if not _configures_a_board(name)}
     environment |= for_login(arguments.command_config or "")
-    environment["BOARD_INCLUDE_GROUPS"] = selection.joined(vars(arguments).get("include") or ())
-    environment["BOARD_IGNORE_GROUPS"] = selection.joined(vars(arguments).get("ignore") or ())
+    environment["BOARD_INCLUDE_GROUPS"] = selection.joined(arguments.include)
+    environment["BOARD_IGNORE_GROUPS"] = selection.joined(arguments.ignore)
     environment.setdefault("MALLOC_ARENA_MAX", "1")  # Otherwise glibc keeps a heap for each thread.
     os.execve(sys.executable, command, environment)
 

@@ -83,7 +83,6 @@ class Article(models.Model):
             models.Index(fields=["-like_count", "-id"], name="article_liked"),
             models.Index(fields=["board", "-like_count", "-id"], name="article_board_liked"),
         ]
-        # During a rolling upgrade, a process of an earlier release could write a new text without clearing the flag.
         constraints = [  # noqa: RUF012
             models.CheckConstraint(
                 condition=models.Q(is_emptied=False) | models.Q(title=EMPTY_TITLE, content=""), name="emptied_has_no_text"
@@ -127,7 +126,7 @@ class Vote(models.Model):
 class AnonymizedVotes(models.Model):
     """The sum of the votes that deleted accounts have left in a closed poll. It does not say who voted, or when."""
 
-    # No database constraint, so that a process of an earlier release, which does not know this table, can delete the article.
+    # The table was released without a database constraint, so only Django deletes this row with its article.
     article = models.OneToOneField(Article, on_delete=models.CASCADE, primary_key=True, db_constraint=False, related_name="+")
     voter_count = models.PositiveIntegerField(default=0)
     counts = models.JSONField(default=dict)  # By the text of an option.

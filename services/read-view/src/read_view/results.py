@@ -44,7 +44,7 @@ class Provenance:
     lag_ms: int | None  # How long ago the consumer was last at the end of all partitions; None if it never was.
     evicted_below: int | None = None  # Articles with lower ids may have been evicted; None if none was.
     needs_confirming: bool = False  # Whether the result has articles of a projection that may have missed their deletion.
-    # Whether the feed of changes may miss what happens to the articles, under an older release's worker or with a full Valkey.
+    # Whether the feed of changes may miss what happens to the articles, before an upgrade's rebuild or with a full Valkey.
     is_off_feed: bool = False
 
 

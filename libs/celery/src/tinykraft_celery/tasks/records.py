@@ -2,7 +2,7 @@
 
     deliveries   how often the task was delivered before this record was written
     due          in the delayed topic: when a task is to be sent or a lease expires, in ms since 1970
-    until        replaces `due` for an offloaded task, so that older workers, which know no leases, ignore the task
+    until        replaces `due` for an offloaded task, which is due only when its lease has ended
     stored_at    where the task is, if it was too large to be copied into this record (`references.py`)
     level        the task's priority level
     retries      in the delayed topic: Celery's count of retries

@@ -36,7 +36,7 @@ _NETWORK_VIEWS_MAX = _NETWORK_SECONDS // SEEN_SECONDS
 BATCH_ARTICLES = 500
 
 # A batch is a hash of post id -> views, plus the field `id`. A full batch moves to a list, as JSON. Its new viewers are in a
-# second hash, BATCH_VIEWERS. The worker of an earlier release does not delete that one, so it expires.
+# second hash, BATCH_VIEWERS, which expires in case no worker deletes it.
 # KEYS: the reader's marker, NEW_BATCH, FULL_BATCHES and, for a guest, the network's counter. ARGV: the marker's lifetime, the
 # post id, an id for a new batch, the batch size, the channel that wakes the worker, and the limit and the lifetime of the
 # network's counter. Then come BATCH_VIEWERS, whose placeholder the script fills, that hash's lifetime, and the arguments of

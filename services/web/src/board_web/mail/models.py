@@ -66,7 +66,7 @@ class ConfirmationMail(TaskRow):
 class ApprovalMail(TaskRow):
     """A pending mail that tells a user that staff have approved their account."""
 
-    # No database constraint, so that a process of an earlier release, which does not know this table, can delete the account.
+    # The table was released without a database constraint, so only Django deletes this row with its account.
     user = models.ForeignKey(User, on_delete=models.CASCADE, db_constraint=False, related_name="+")
 
     class Meta:

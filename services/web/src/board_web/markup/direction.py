@@ -30,8 +30,3 @@ def isolated(text: str) -> str:
     """Return the text on one line with its direction isolated, for use inside a sentence or `<title>`."""
     line = one_line(text)
     return f"\N{FIRST STRONG ISOLATE}{line}\N{POP DIRECTIONAL ISOLATE}" if RIGHT_TO_LEFT.search(line) else line
-
-
-def with_visible_controls(text: str) -> str:
-    """Replace bidirectional controls by their JSON escapes, for showing stored data."""
-    return CONTROLS.sub(lambda found: f"\\u{ord(found[0]):04x}", text)

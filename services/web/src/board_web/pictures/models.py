@@ -35,7 +35,7 @@ class Picture(models.Model):
     created_at = models.DateTimeField()
     # When it was last found in a post or comment of its owner. None if it has never been posted, and so may be in a draft.
     seen_at = models.DateTimeField(null=True)
-    # A small WebP file for lists, made on demand. As a column it is deleted with the row, even by earlier releases (ADR 0122).
+    # A small WebP file for lists, made on demand. As a column it is deleted with the row (ADR 0122).
     thumbnail = models.BinaryField(default=b"", db_default=b"")
 
     objects = _WithoutThumbnails()
