@@ -1,10 +1,13 @@
-"""Tests that a project which lists `servicekit.consuming` as an app is told what to install. Each case is a new process."""
+"""Tests that the app `servicekit.consuming` and the setting PROJECTION are refused, with what to do instead."""
 
 import os
 import subprocess
 import sys
 
 import pytest
+from django.apps import apps
+from django.core.checks import run_checks
+from servicekit.consuming import app_check
 
 SETTINGS = """
 INSTALLED_APPS = {apps}
@@ -29,3 +32,11 @@ def test_the_package_is_refused_as_an_app(tmp_path, command, other_apps) -> None
     assert result.returncode == 1
     assert "(servicekit.E009) servicekit.consuming is not a Django app" in result.stderr
     assert 'Replace it with "servicekit.projections" in INSTALLED_APPS.' in result.stderr
+
+
+@pytest.mark.parametrize(("has_projections", "errors"), [(True, ["servicekit.E010"]), (False, [])])
+def test_the_setting_projection_is_refused_beside_our_app(settings, monkeypatch, has_projections, errors) -> None:
+    monkeypatch.setattr(apps, "is_installed", lambda name: has_projections and name == "servicekit.projections")
+    assert run_checks(tags=[app_check.TAG]) == []
+    settings.PROJECTION = "shop.consumers.make_projection"
+    assert [error.id for error in run_checks(tags=[app_check.TAG])] == errors
