@@ -6,7 +6,9 @@ A service sets POSTGRES_TIMEOUTS on each session, so a pooler that shares sessio
 """
 
 import io
+import threading
 from contextlib import ExitStack
+from types import SimpleNamespace
 from typing import Any
 
 import psycopg
@@ -18,6 +20,7 @@ from peers.pgbouncer import pgbouncer
 from service_suite import Database, database_at
 from servicekit.db.plain_sql import rows
 from servicekit.db.pooled import use_pools
+from servicekit.db.postgresql import sessions
 from servicekit.outbox.models import OutboxEvent
 from servicekit.runtime.environment import POSTGRES_TIMEOUTS
 from servicekit.upkeep import snapshots
@@ -92,3 +95,27 @@ def test_a_pooler_that_shares_sessions_is_refused_before_anything_is_set(databas
                 call_command("migrate", verbosity=0)
             if configuration["pool_mode"] == "transaction":
                 assert_next_clients_have_no_timeout(url)
+
+
+class LateConnection:
+    """Stands for a libpq connection whose queries reach the pooler a little later than those of other clients."""
+
+    def __init__(self, pgconn: Any) -> None:
+        self._pgconn = pgconn
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._pgconn, name)
+
+    def send_query(self, query: bytes) -> None:
+        threading.Timer(0.02, self._pgconn.send_query, [query]).start()
+
+
+def test_sharing_is_found_although_the_second_query_of_the_probe_comes_late(database: Database, monkeypatch: Any) -> None:
+    monkeypatch.setattr(sessions, "_BACKEND", b"SELECT pg_backend_pid() FROM pg_sleep(0.05)")
+    monkeypatch.setattr(sessions, "PROBE_SECONDS", 30)
+    with pgbouncer(database.url, pool_mode="transaction") as url:
+        # Two open transactions leave the pooler with two idle servers.
+        with psycopg.connect(url) as first, psycopg.connect(url) as second:
+            assert sessions._backend_pid(first) != sessions._backend_pid(second)
+        with psycopg.connect(url, autocommit=True, prepare_threshold=None) as own, psycopg.connect(url) as other:
+            assert sessions._shares_sessions(own, SimpleNamespace(pgconn=LateConnection(other.pgconn)))

@@ -74,6 +74,8 @@ def _shares_sessions(connection: psycopg.Connection[Any], other: psycopg.Connect
     own_pids, other_pids = {_backend_pid(connection)}, set()
     for _ in range(PROBE_ROUNDS):
         other.pgconn.send_query(_BACKEND)  # Does not wait for the result.
+        # If `connection` overtook that query, each of the two could be given the same process in every round.
+        is_readable(other.pgconn.socket, PROBE_SECONDS)
         # A sharing pooler answers `other` before it finishes these two queries, so the probe does not depend on timing.
         own_pids |= {_backend_pid(connection), _backend_pid(connection)}
         if (pid := _pending_result(other)) is None:
