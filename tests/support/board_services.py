@@ -188,6 +188,8 @@ class BoardServices:
         parent = next((candidate for candidate in thread if candidate["id"] == parent_id), None)
         if parent_id is not None and parent is None:
             raise Refusal(409, "conflict", errors=[{"field": "parent_id", "problem": "no such comment", "code": "not_found"}])
+        # Times have milliseconds. A comment that shared its post's time by chance would not count as new to the post's author.
+        time.sleep(0.001)
         comment = {
             "id": str(self._last_id),
             "article_id": article_id,

@@ -159,7 +159,7 @@ def test_a_post_is_only_emptied_while_its_comments_are_unknown(join: Join, servi
 def test_the_authors_own_lists_do_not_add_an_emptied_post_that_has_lost_its_comments(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     article["writer_id"] = minji.id
-    answer, link = services.comment(article["id"]), f'href="/a/{article["id"]}"'
+    answer, link = services.comment(article["id"]), f'href="/a/{article["id"]}'  # The link may lead on to the new comment.
     minji.post(f"/a/{article['id']}/delete")
     assert link in minji.get("/b/free").html
     answer["deleted"] = True
