@@ -14,6 +14,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+import log_guard
 import pyotp
 import pytest
 import requests
@@ -55,6 +56,8 @@ def unpack(name: str, directory: Path) -> None:
     with tarfile.open(TESTDATA / f"{name}.tar.xz") as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
         archive.extractall(directory)
+    # The brokers start on other ports than those in the stored metadata, so a slow one may be fenced before it registers.
+    log_guard.expect("broker*", "may have moved as another broker has|is already registered; waiting for its session")
 
 
 def story_of(name: str, place: str) -> Json:
