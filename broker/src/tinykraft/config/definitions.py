@@ -371,7 +371,7 @@ BROKER_SETTINGS = (
     Setting(
         "log.flush.interval.messages",
         "long",
-        LONG_MAX,
+        1,  # Apache Kafka's default is LONG_MAX, with which a power cut loses acknowledged records (docs/adr/0004).
         "How many records that are not fsynced make a replica fsync before it acknowledges them; 1: every record.",
         low=1,
         topic="flush.messages",

@@ -44,9 +44,6 @@ def broker_settings(config: BoardConfig, broker_id: int) -> dict[str, str]:
         replicas = str(BROKERS)
         overrides |= {"default.replication.factor": replicas, "offsets.topic.replication.factor": replicas}
         overrides["min.insync.replicas"] = str(MIN_ISR)
-    if config.brokers == 1:
-        # The default of all topics, including internal and existing ones. It stays when brokers are added (ADR 0060).
-        overrides["log.flush.interval.messages"] = "1"
     if config.secure:
         overrides |= {"inter.broker.listener.name": PROTOCOL, **config.secrets.broker_settings((PROTOCOL, "CONTROLLER"))}
     return overrides
