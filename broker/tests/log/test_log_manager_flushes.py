@@ -7,13 +7,13 @@ import contextlib
 
 import pytest
 from tinykraft.log.log_manager import METADATA_TOPIC
-from tinykraft.log.open_files import FLUSHES_AT_ONCE
+from tinykraft.log.open_files import FLUSHES_MIN
 
 from .directory import Node, create
 from .disk import append
 
 # Five for each running flush (segment, epoch checkpoint, topic id, two directories), plus one that is open briefly.
-DESCRIPTORS_OF_FLUSHES = 5 * FLUSHES_AT_ONCE + 1
+DESCRIPTORS_OF_FLUSHES = 5 * FLUSHES_MIN + 1
 
 
 @pytest.mark.ci

@@ -222,7 +222,7 @@ def test_lock_is_exclusive_until_released(implementation: Implementation) -> Non
     assert implementation.storage.exists(implementation.path(".lock"))
 
 
-def test_background_fsyncs_complete_later_and_in_order(implementation: Implementation) -> None:
+def test_background_fsyncs_complete_later_and_once_each(implementation: Implementation) -> None:
     responses: list[tuple[str, OSError | None]] = []
     file = implementation.storage.open(implementation.path("log"))
     file.append([b"x"])
@@ -232,7 +232,7 @@ def test_background_fsyncs_complete_later_and_in_order(implementation: Implement
     assert responses == []
     for _ in range(3):
         implementation.run_one()
-    assert responses == [("file", None), ("directory", None), ("nothing", None)]
+    assert sorted(responses) == [("directory", None), ("file", None), ("nothing", None)]
     file.close()
 
 

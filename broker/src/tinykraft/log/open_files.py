@@ -2,7 +2,7 @@
 
 A thousand partitions have at least three files each, and most are idle. A file is opened when it is used, and evicted by the
 second-chance (clock) algorithm, which costs the hot path one assignment. An fsync holds duplicates of its file descriptors until
-it is done, so only a few logs may fsync at once. Both limits exist because logs and connections share the process's file
+it is done, so only some logs may fsync at once. Both limits exist because logs and connections share the process's file
 descriptors (`Storage.open_files_max`).
 """
 
@@ -11,16 +11,19 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Protocol
 
-from tinykraft.storage.port import Buffer, File, Lane, Storage
+from tinykraft.storage.port import FSYNCS_AT_ONCE, Buffer, File, Lane, Storage
 
-# How many logs of one lane (a queue of disk work) may fsync at the same time. More would not make the disk faster.
-FLUSHES_AT_ONCE = 4
+# How many logs of one lane (a queue of disk work) may fsync at the same time: one for every `FILES_PER_FLUSH` files that may be
+# open, within these bounds. The upper one keeps the storage's threads busy, and the wait of an urgent flush short.
+FLUSHES_MIN, FLUSHES_MAX = 4, 4 * FSYNCS_AT_ONCE
+FILES_PER_FLUSH = 16
 
 
 class FlushQueue:
     """A semaphore for fsyncs. Urgent ones, for which clients wait, have a second FIFO queue; the two take turns."""
 
-    def __init__(self) -> None:
+    def __init__(self, slots: int) -> None:
+        self._slots = slots
         self._waiting: deque[Callable[[], None]] = deque()
         self._urgent: deque[Callable[[], None]] = deque()
         self._urgent_is_next = True
@@ -56,7 +59,7 @@ class FlushQueue:
             return
         self._is_dispatching = True
         try:
-            while (self._waiting or self._urgent) and self._slots_in_use < FLUSHES_AT_ONCE:
+            while (self._waiting or self._urgent) and self._slots_in_use < self._slots:
                 self._slots_in_use += 1
                 is_urgent = bool(self._urgent) and (self._urgent_is_next or not self._waiting)
                 self._urgent_is_next = not is_urgent
@@ -77,8 +80,9 @@ class OpenFiles:
     def __init__(self, storage: Storage, limit: int | None = None, lane: Lane = Lane.PARTITIONS) -> None:
         self.storage = storage
         self.lane = lane
-        self.flush_queue = FlushQueue()
         self._limit = storage.open_files_max if limit is None else limit
+        slots = min(FLUSHES_MAX, self._limit // FILES_PER_FLUSH)
+        self.flush_queue = FlushQueue(max(FLUSHES_MIN, slots))
         self._open: dict[LogFile, None] = {}  # An ordered set, with the next candidate for eviction first.
         # A file that must not be evicted now, because its descriptor is being duplicated.
         self.kept: LogFile | None = None

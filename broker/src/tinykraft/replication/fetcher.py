@@ -53,7 +53,9 @@ SKEW = (
 # The request timeout is the time for which the leader may hold the fetch, plus this.
 REQUEST_SLACK_MS = 30_000
 # A fetch that waits at the leader cannot be recalled when an fsync ends. So the next fetch is delayed up to this long for
-# running fsyncs, unless other partitions have traffic. A fetch that is sent during fsyncs may wait only this long at the leader.
+# running fsyncs, unless partitions that need none have traffic.
+FLUSH_HOLD_MS = 50
+# A fetch that is sent during fsyncs may wait only this long at the leader.
 FLUSH_WAIT_MS = 5
 # Each round trip of a move also waits for the other work of both brokers, so a new replica asks for more (docs/adr/0164).
 # It does so only for large batches: appending that many bytes of small ones would block the event loop for too long.
@@ -350,7 +352,7 @@ class ReplicaFetcher:
         if to_flush and not busy:
             # Every partition that got records must be fsynced before it acknowledges them: give the fsyncs a moment.
             self._leave_out_unflushed(self._changed)
-            self._hold = self._clock.call_at(self._clock.monotonic_ms() + FLUSH_WAIT_MS, self._send)
+            self._hold = self._clock.call_at(self._clock.monotonic_ms() + FLUSH_HOLD_MS, self._send)
         else:
             self._send()
 

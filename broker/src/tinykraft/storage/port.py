@@ -16,6 +16,8 @@ from tinykraft.metrics import Summary
 Buffer = bytes | bytearray | memoryview
 # Called on the node's thread with the result of a call on another thread.
 OnDone = Callable[[OSError | None], None]
+# How many calls of `fsync_soon` in one lane are served at the same time.
+FSYNCS_AT_ONCE = 16
 
 
 class ReadError(OSError):
@@ -31,7 +33,7 @@ class InUseError(PermissionError):
 
 
 class Lane(Enum):
-    """The queues of `fsync_soon`. Calls wait only for earlier ones of their own lane."""
+    """The queues of `fsync_soon`. Calls begin in the order of their lane, and may end in any order."""
 
     PARTITIONS = "partitions"
     # Raft votes and the metadata log. Behind the fsyncs of partitions they would be so late that the quorum loses its leader.
@@ -43,7 +45,7 @@ class Fsyncs(NamedTuple):
 
     # Calls of `fsync_soon` that are not finished.
     waiting: int
-    # Files and directories that were fsynced.
+    # Files and directories that were fsynced, counted only up to the oldest that was not, so that one which hangs is noticed.
     done: int
 
 

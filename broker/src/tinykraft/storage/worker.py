@@ -13,7 +13,7 @@ from tinykraft.storage.port import OnDone
 
 
 class Worker:
-    """Runs jobs in order on a fixed number of threads, which start with the first job.
+    """Begins jobs in order, on at most `threads` threads. A thread starts only when a job finds the others busy.
 
     `call_soon_threadsafe` hands a callback to the node's thread, as an event loop's method of that name does.
     """
@@ -21,16 +21,18 @@ class Worker:
     def __init__(self, name: str, call_soon_threadsafe: Callable[[Callable[[], None]], object], *, threads: int = 1) -> None:
         self._name = name
         self._call_soon_threadsafe = call_soon_threadsafe
-        self._count = threads
+        self._threads_max = threads
+        self._unfinished = 0  # Only the node's thread changes this.
         self._jobs: queue.SimpleQueue[tuple[Callable[[], None], OnDone] | None] = queue.SimpleQueue()
         self._threads: list[threading.Thread] = []
 
     def take(self, job: Callable[[], None], done: OnDone) -> None:
         """Run `job` on a thread, then `done` on the node's, with the OSError if one ended the job."""
-        if not self._threads:
-            self._threads = [threading.Thread(target=self._work, name=self._name, daemon=True) for _ in range(self._count)]
-            for thread in self._threads:
-                thread.start()
+        self._unfinished += 1
+        if len(self._threads) < min(self._unfinished, self._threads_max):
+            thread = threading.Thread(target=self._work, name=self._name, daemon=True)
+            thread.start()
+            self._threads.append(thread)
         self._jobs.put((job, done))
 
     def _work(self) -> None:
@@ -48,7 +50,11 @@ class Worker:
     def _report(self, done: OnDone, failure: OSError | None) -> None:
         # RuntimeError: the loop is closed, and nothing waits for the result.
         with contextlib.suppress(RuntimeError):
-            self._call_soon_threadsafe(lambda: done(failure))
+            self._call_soon_threadsafe(lambda: self._finish(done, failure))
+
+    def _finish(self, done: OnDone, failure: OSError | None) -> None:
+        self._unfinished -= 1
+        done(failure)
 
     def close(self, *, finish: bool) -> None:
         """End the threads after the queued jobs. With `finish`, wait for that."""
