@@ -122,6 +122,23 @@ def test_flush_persists_all_logs_and_their_recovery_points() -> None:
         assert [len(records(create(logs, topic))) for topic in ("a", "b")] == [2, 2], f"seed {seed}"
 
 
+def test_recovery_points_are_stored_also_if_every_log_has_flushed_itself() -> None:
+    """Otherwise a start after a crash would check everything that was written since the last clean stop."""
+    node = Node()
+    logs = node.start()
+    log = create(logs)
+    append(log, 2)
+    log.flush_soon(lambda error: None)
+    node.settle()
+    logs.flush_soon()
+    node.settle()
+    assert node.storage.read(f"{ROOT}/{RECOVERY_POINTS}") == b"0\n1\nt 0 2\n"
+    changes = node.storage.changes
+    logs.flush_soon()
+    node.settle()
+    assert node.storage.changes == changes, "an unchanged checkpoint is not written again"
+
+
 def test_partition_created_after_a_clean_stop_is_durable_after_its_first_flush() -> None:
     """This includes its directory and its topic id, which did not exist at the clean stop."""
     for seed in range(60):
