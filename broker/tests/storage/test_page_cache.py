@@ -4,6 +4,7 @@
 them so that its event loop never waits for the disk.
 """
 
+import errno
 import mmap
 import os
 import random
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from tinykraft.storage import page_cache
+from tinykraft.storage.port import FsyncError
 from tinykraft.storage.real import RealFile
 
 PAGES = 40
@@ -59,3 +61,16 @@ def test_one_probe_covers_a_limited_number_of_bytes(tmp_path: Path) -> None:
     made.append([bytes(2 * page_cache.PROBE_BYTES_MAX)])
     assert made.cached_bytes(2 * page_cache.PROBE_BYTES_MAX, 5) == page_cache.PROBE_BYTES_MAX
     made.close()
+
+
+def test_a_file_whose_fsync_failed_is_read_from_the_disk_again(file: RealFile, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its cached pages may hold records that never reached the disk."""
+
+    def refuse(descriptor: int) -> None:
+        raise OSError(errno.EIO, "Input/output error")
+
+    assert file.cached_bytes(1, 10 * mmap.PAGESIZE) == 1
+    monkeypatch.setattr(os, "fsync", refuse)
+    with pytest.raises(FsyncError):
+        file.fsync()
+    assert file.cached_bytes(1, 10 * mmap.PAGESIZE) == 0

@@ -5,6 +5,7 @@ for bytes that the kernel itself will send, mincore(2) reports the cached pages.
 Windows has neither, so there every byte counts as cached.
 """
 
+import contextlib
 import ctypes
 import errno
 import mmap
@@ -42,6 +43,13 @@ def cached_bytes(descriptor: int, length: int, position: int) -> int:
     _munmap(address, size)
     missing = -1 if failed else pages.raw.translate(_LOWEST_BIT).find(0)  # the index of the first uncached page, or -1
     return length if missing < 0 else max(0, start + missing * mmap.PAGESIZE - position)
+
+
+def evict(descriptor: int) -> None:
+    """Drop a file's clean pages from the cache, as far as the system allows, so that the next read comes from the disk."""
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError):
+            os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def read_without_waiting(descriptor: int, length: int, position: int) -> bytes | None:
