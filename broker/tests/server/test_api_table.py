@@ -282,6 +282,7 @@ IO_MODULES_AT_START = {
     "tinykraft.storage.real",
     "tinykraft.storage.replacing",
     "tinykraft.storage.system_calls",
+    "tinykraft.storage.fsyncing",
     "tinykraft.storage.worker",
     "tinykraft.client",
     "tinykraft_wire.client.exchange",

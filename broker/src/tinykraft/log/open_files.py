@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Protocol
 
-from tinykraft.storage.port import FSYNCS_AT_ONCE, Buffer, File, Lane, Storage
+from tinykraft.storage.port import Buffer, File, Lane, Storage
 
 # How many logs of one lane (a queue of disk work) may fsync at the same time: one for every `FILES_PER_FLUSH` files that may be
-# open, within these bounds. The upper one keeps the storage's threads busy, and the wait of an urgent flush short.
-FLUSHES_MIN, FLUSHES_MAX = 4, 4 * FSYNCS_AT_ONCE
+# open, within these bounds.
+FLUSHES_MIN, FLUSHES_MAX = 4, 256
 FILES_PER_FLUSH = 16
 
 

@@ -1,0 +1,121 @@
+"""Fsyncs open files, at once or on the worker threads of a lane (a queue of fsyncs).
+
+A lane fsyncs several files at the same time, because concurrent fsyncs share a commit of the file system's journal and a flush of
+the drive's cache. It collects the jobs of one event loop iteration before it wakes its threads. Threads that began while the loop
+still queues jobs would compete with it for the GIL, which costs more than the fsyncs of a fast disk (docs/adr/0004).
+"""
+
+import os
+import sys
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from tinykraft_wire.macos import full_fsync
+
+from tinykraft.metrics import Summary
+from tinykraft.storage import page_cache, system_calls
+from tinykraft.storage.port import FSYNCS_AT_ONCE, FsyncError, Fsyncs, Lane, OnDone
+from tinykraft.storage.worker import Worker
+
+# Stands in for the descriptor of a directory on Windows, which has none.
+DIRECTORY = -2
+
+
+def fsync(descriptor: int, path: str) -> None:
+    """Make a file or a directory durable. Raises FsyncError."""
+    if sys.platform == "win32" and descriptor == DIRECTORY:
+        return system_calls.flush_directory(path)
+    try:
+        full_fsync(descriptor)
+    except OSError as error:
+        # Linux keeps the pages that it failed to write, and marks them as clean. After a restart, recovery would find their
+        # records intact, and a producer's retry would be acknowledged as a duplicate of what is not on the disk.
+        page_cache.evict(descriptor)
+        raise FsyncError(error.errno, error.strerror, path) from error
+
+
+def close_all(descriptors: Sequence[tuple[int, str]]) -> None:
+    for descriptor, _ in descriptors:
+        if descriptor != DIRECTORY:
+            os.close(descriptor)
+
+
+@dataclass(slots=True, eq=False)
+class _Job:
+    descriptors: list[tuple[int, str]]  # Each with its path.
+    done: OnDone
+    earlier_fsyncs: int  # How many descriptors the lane's earlier jobs had.
+    durations_ms: list[int]  # Of the fsyncs that have succeeded.
+    error: OSError | None = None
+
+    def run(self) -> None:
+        try:
+            for descriptor, path in self.descriptors:
+                began = time.monotonic_ns()
+                fsync(descriptor, path)
+                self.durations_ms.append((time.monotonic_ns() - began) // 1_000_000)
+        finally:
+            close_all(self.descriptors)
+
+
+class FsyncLane:
+    """The jobs of one lane. `call_soon_threadsafe` hands a callback to the node's thread, as in `Worker`."""
+
+    def __init__(self, lane: Lane, call_soon_threadsafe: Callable[[Callable[[], None]], object]) -> None:
+        self._call_soon = call_soon_threadsafe
+        self._worker = Worker(f"fsync-{lane.value}", call_soon_threadsafe, threads=FSYNCS_AT_ONCE)
+        self.times = Summary()
+        self._fsyncs_taken = 0
+        self._unfinished: dict[_Job, None] = {}  # Oldest first. The threads remove jobs, so a reader makes a copy.
+        self._collected: list[_Job] = []
+
+    @property
+    def fsyncs(self) -> Fsyncs:
+        jobs = self._unfinished.copy()
+        if not jobs:
+            return Fsyncs(0, self._fsyncs_taken)
+        oldest = next(iter(jobs))
+        return Fsyncs(len(jobs), oldest.earlier_fsyncs + len(oldest.durations_ms))
+
+    def holds(self, paths: Sequence[str]) -> bool:
+        """Return whether an unfinished job has one of these files open, or a file in one of these directories."""
+        prefixes = tuple(f"{path}/" for path in paths)
+        return any(f"{held}/".startswith(prefixes) for job in self._unfinished.copy() for _, held in job.descriptors)
+
+    def take(self, descriptors: list[tuple[int, str]], done: OnDone) -> None:
+        """Fsync these descriptors, each with its path, and close them."""
+        job = _Job(descriptors, done, self._fsyncs_taken, [])
+        self._fsyncs_taken += len(descriptors)
+        self._unfinished[job] = None
+        self._collected.append(job)
+        if system_calls.WINDOWS:  # There the event loop may block until a job has closed its files (`holds`).
+            self._begin()
+        elif len(self._collected) == 1:
+            self._call_soon(self._begin)
+
+    def close(self, *, finish: bool) -> None:
+        self._begin()
+        self._worker.close(finish=finish)
+
+    def _begin(self) -> None:
+        """Divide the collected jobs among the threads."""
+        jobs, self._collected = self._collected, []
+        for first in range(min(len(jobs), FSYNCS_AT_ONCE)):
+            share = jobs[first::FSYNCS_AT_ONCE]
+            self._worker.take(partial(self._run, share), partial(self._report, share))
+
+    def _run(self, jobs: list[_Job]) -> None:
+        for job in jobs:
+            try:
+                job.run()
+            except OSError as error:
+                job.error = error.with_traceback(None)
+            del self._unfinished[job]
+
+    def _report(self, jobs: list[_Job], _: OSError | None) -> None:
+        for job in jobs:
+            for duration_ms in job.durations_ms:  # Not on the workers, because a `Summary` allows only one writing thread.
+                self.times.observe(duration_ms)
+            job.done(job.error)
