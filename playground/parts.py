@@ -27,7 +27,7 @@ NPM_TIMEOUT_SECONDS, PACK_TIMEOUT_SECONDS = 300, 600  # Both count only the time
 REAL_WORLD = (
     *("cli/", "testing/", "clock/real.py", "network/real.py", "node/runtime.py"),
     *("storage/real.py", "storage/fsyncing.py", "storage/worker.py", "storage/page_cache.py", "storage/system_calls.py"),
-    "network/windows_loop.py",
+    *("storage/syncfs.py", "network/windows_loop.py"),
     *("node/monitor.py", "node/metrics_page.py", "node/process.py", "node/fault_handler.py", "node/garbage.py"),
     *("network/tls.py", "server/connections/tls_listener.py", "config/providers.py"),
     *("server/security/certificates.py", "server/security/principal_rules.py", "sasl/oauthbearer.py"),

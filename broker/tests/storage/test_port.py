@@ -28,6 +28,10 @@ class Implementation:
         self.root = root
         self.run_one = run_one
 
+    def run_until(self, responses: list, count: int = 1) -> None:
+        while len(responses) < count:
+            self.run_one()
+
     def evict(self, file: File) -> None:
         """Evict a file from the page cache. On macOS, a real file stays there."""
         file.fsync()
@@ -134,7 +138,7 @@ def test_a_closed_file_can_replace_another_and_be_removed_during_its_fsync(imple
     storage.rename(implementation.path("log"), implementation.path("log.deleted"))
     assert storage.read(implementation.path("log.deleted")) == b"data"
     storage.remove(implementation.path("log.deleted"))
-    implementation.run_one()
+    implementation.run_until(results)
     assert (results, storage.list_directory(implementation.root)) == ([None], [])
 
 
@@ -230,8 +234,7 @@ def test_background_fsyncs_complete_later_and_once_each(implementation: Implemen
     implementation.storage.fsync_soon([], lambda error: responses.append(("directory", error)), [implementation.root])
     implementation.storage.fsync_soon([], lambda error: responses.append(("nothing", error)))
     assert responses == []
-    for _ in range(3):
-        implementation.run_one()
+    implementation.run_until(responses, 3)
     assert sorted(responses) == [("directory", None), ("file", None), ("nothing", None)]
     file.close()
 
@@ -243,8 +246,7 @@ def test_completed_fsyncs_are_counted_per_lane(implementation: Implementation) -
     responses: list[OSError | None] = []
     implementation.storage.fsync_soon([file, file], responses.append, [implementation.root])
     implementation.storage.fsync_soon([], responses.append)
-    for _ in range(2):
-        implementation.run_one()
+    implementation.run_until(responses, 2)
     assert responses == [None, None]
     assert implementation.storage.fsyncs(Lane.PARTITIONS) == (0, 3)
     assert implementation.storage.fsyncs(Lane.QUORUM) == (0, 0)
@@ -257,7 +259,7 @@ def test_a_file_may_be_closed_while_it_is_fsynced(implementation: Implementation
     file.append([b"x"])
     implementation.storage.fsync_soon([file], responses.append)
     file.close()
-    implementation.run_one()
+    implementation.run_until(responses)
     assert responses == [None]
 
 
@@ -311,7 +313,7 @@ def test_a_file_may_be_closed_while_it_is_read(implementation: Implementation) -
     implementation.evict(file)
     implementation.storage.read_soon(file, 1000, 0, responses.append)
     file.close()
-    implementation.run_one()
+    implementation.run_until(responses)
     assert responses == [None]
 
 

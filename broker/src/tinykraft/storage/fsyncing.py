@@ -5,6 +5,7 @@ the drive's cache. It collects the jobs of one event loop iteration before it wa
 still queues jobs would compete with it for the GIL, which costs more than the fsyncs of a fast disk (docs/adr/0004).
 """
 
+import contextlib
 import os
 import sys
 import time
@@ -15,7 +16,7 @@ from functools import partial
 from tinykraft_wire.macos import full_fsync
 
 from tinykraft.metrics import Summary
-from tinykraft.storage import page_cache, system_calls
+from tinykraft.storage import page_cache, syncfs, system_calls
 from tinykraft.storage.port import FSYNCS_AT_ONCE, FsyncError, Fsyncs, Lane, OnDone
 from tinykraft.storage.worker import Worker
 
@@ -30,10 +31,18 @@ def fsync(descriptor: int, path: str) -> None:
     try:
         full_fsync(descriptor)
     except OSError as error:
-        # Linux keeps the pages that it failed to write, and marks them as clean. After a restart, recovery would find their
-        # records intact, and a producer's retry would be acknowledged as a duplicate of what is not on the disk.
+        raise _failure(error, [descriptor], path) from error
+
+
+def _failure(error: OSError, descriptors: Sequence[int], path: str) -> FsyncError:
+    """Return the error to report for files that could not be made durable, after evicting them from the page cache.
+
+    Linux keeps the pages that it failed to write, and marks them as clean. After a restart, recovery would find their records
+    intact, and a producer's retry would be acknowledged as a duplicate of what is not on the disk.
+    """
+    for descriptor in descriptors:
         page_cache.evict(descriptor)
-        raise FsyncError(error.errno, error.strerror, path) from error
+    return FsyncError(error.errno, error.strerror, path)
 
 
 def close_all(descriptors: Sequence[tuple[int, str]]) -> None:
@@ -49,15 +58,6 @@ class _Job:
     earlier_fsyncs: int  # How many descriptors the lane's earlier jobs had.
     durations_ms: list[int]  # Of the fsyncs that have succeeded.
     error: OSError | None = None
-
-    def run(self) -> None:
-        try:
-            for descriptor, path in self.descriptors:
-                began = time.monotonic_ns()
-                fsync(descriptor, path)
-                self.durations_ms.append((time.monotonic_ns() - began) // 1_000_000)
-        finally:
-            close_all(self.descriptors)
 
 
 class FsyncLane:
@@ -93,29 +93,62 @@ class FsyncLane:
         if system_calls.WINDOWS:  # There the event loop may block until a job has closed its files (`holds`).
             self._begin()
         elif len(self._collected) == 1:
-            self._call_soon(self._begin)
+            with contextlib.suppress(RuntimeError):  # The loop is closed, so `close` begins the job.
+                self._call_soon(self._begin)
 
     def close(self, *, finish: bool) -> None:
         self._begin()
         self._worker.close(finish=finish)
 
     def _begin(self) -> None:
-        """Divide the collected jobs among the threads."""
+        """Divide the collected jobs among the threads. If they would occupy all of them, one syncfs is faster."""
         jobs, self._collected = self._collected, []
+        if len(jobs) >= FSYNCS_AT_ONCE:
+            descriptors = [descriptor for job in jobs for descriptor, _ in job.descriptors]
+            if syncfs.is_safe(descriptors):
+                self._worker.take(partial(self._sync_together, jobs, descriptors), partial(self._report, jobs))
+                return
         for first in range(min(len(jobs), FSYNCS_AT_ONCE)):
             share = jobs[first::FSYNCS_AT_ONCE]
-            self._worker.take(partial(self._run, share), partial(self._report, share))
+            self._worker.take(partial(self._fsync_in_turn, share), partial(self._report, share))
 
-    def _run(self, jobs: list[_Job]) -> None:
+    def _fsync_in_turn(self, jobs: list[_Job]) -> None:
         for job in jobs:
             try:
-                job.run()
+                for descriptor, path in job.descriptors:
+                    began_ns = time.monotonic_ns()
+                    fsync(descriptor, path)
+                    job.durations_ms.append(_elapsed_ms(began_ns))
             except OSError as error:
                 job.error = error.with_traceback(None)
-            del self._unfinished[job]
+            self._release(job)
 
-    def _report(self, jobs: list[_Job], _: OSError | None) -> None:
+    def _sync_together(self, jobs: list[_Job], descriptors: list[int]) -> None:
+        began_ns = time.monotonic_ns()
+        try:
+            syncfs.sync(descriptors)
+        except OSError as error:
+            first_path = next(path for job in jobs for _, path in job.descriptors)
+            raise _failure(error, descriptors, first_path) from error
+        else:
+            jobs[0].durations_ms.append(_elapsed_ms(began_ns))
+        finally:
+            for job in jobs:
+                self._release(job)
+
+    def _release(self, job: _Job) -> None:
+        try:
+            close_all(job.descriptors)
+        except OSError as error:  # NFS may report a failed write only here.
+            job.error = job.error or error.with_traceback(None)
+        del self._unfinished[job]
+
+    def _report(self, jobs: list[_Job], shared_error: OSError | None) -> None:
         for job in jobs:
             for duration_ms in job.durations_ms:  # Not on the workers, because a `Summary` allows only one writing thread.
                 self.times.observe(duration_ms)
-            job.done(job.error)
+            job.done(shared_error or job.error)
+
+
+def _elapsed_ms(began_ns: int) -> int:
+    return (time.monotonic_ns() - began_ns) // 1_000_000

@@ -172,7 +172,7 @@ class Storage(Protocol):
         """The progress of `fsync_soon`."""
 
     def fsync_times(self, lane: Lane) -> Summary:
-        """The duration of the fsyncs in milliseconds."""
+        """The duration of the fsyncs in milliseconds. One call that syncs many files counts once."""
 
     def close(self, *, finish: bool = True) -> None:
         """Finish pending calls of `fsync_soon`, unless `finish` is False, and end the workers; their callbacks may not run."""
