@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from unittest import mock
 
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.testing.settings import RECORD_VALIDATION, SETTINGS_VARIABLE, STRICT_REQUESTS
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -17,7 +18,7 @@ import json, os, sys
 from tinykraft.cli import main
 
 # The earliest releases refuse a setting that they do not know.
-unknown = {(RECORD_VALIDATION, STRICT_REQUESTS)}
+unknown = {(RECORD_VALIDATION, STRICT_REQUESTS, *map("=".join, WITHOUT_FSYNC.items()))}
 settings = [setting for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"]) if not setting.startswith(unknown)]
 sys.exit(main.main(["start", *(f"--override={{setting}}" for setting in settings)]))
 """

@@ -31,6 +31,9 @@ TEST_SETTINGS = {
 }
 
 
+# Apache Kafka's default, with which a record is acknowledged before it is fsynced.
+WITHOUT_FSYNC = {"log.flush.interval.messages": str(LONG_MAX)}
+
 BROKER_SETTINGS = (
     Setting("node.id", "int", -1, "The id of this node within the cluster.", low=0),
     Setting("broker.rack", "string", "", "The rack of this broker."),

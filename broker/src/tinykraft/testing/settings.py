@@ -1,8 +1,9 @@
-"""Builds the default settings of a test broker: a loopback port, its own directory, no rebalance delay, and Kafka's checks."""
+"""Builds the default settings of a test broker: a loopback port, its own directory, no waits, and Kafka's checks."""
 
 from collections.abc import Mapping
 from pathlib import Path
 
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.config.sources import ANY_HOST, VOTERS
 
 HOST = "127.0.0.1"
@@ -20,6 +21,7 @@ def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | Non
         "log.dirs": str(directory),
         "group.initial.rebalance.delay.ms": "0",
         STRICT_REQUESTS: "true",
+        **WITHOUT_FSYNC,  # The records of a test need not survive a power cut.
     } | dict(overrides or {})
     listeners = [listener.strip() for listener in settings["listeners"].split(",")]
     if "advertised.listeners" not in settings:

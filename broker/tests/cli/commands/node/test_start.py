@@ -202,7 +202,7 @@ def start_command(directory: Path, address: str) -> list[str]:
 
 
 def test_empty_numeric_setting_uses_the_default() -> None:
-    assert load_config(None, ["log.flush.interval.messages="]).value("log.flush.interval.messages") == 2**63 - 1
+    assert load_config(None, ["log.flush.interval.messages="]).value("log.flush.interval.messages") == 1
 
 
 def test_bitnamis_cluster_id_applies_only_to_a_new_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
