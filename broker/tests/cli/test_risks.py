@@ -116,8 +116,8 @@ def operator(nodes: Cluster, run: Run, tmp_path: Path) -> Operator:
         ("", "--add-config min.insync.replicas=4", "acknowledged by only 3 replica(s), although min.insync.replicas is 4"),
         ("min.insync.replicas=3", "--delete-config min.insync.replicas", "min.insync.replicas changes from 3 to 2"),
         ("", "--add-config unclean.leader.election.enable=true", "a replica that lacks acknowledged records may be elected"),
-        ("flush.messages=1", "--delete-config flush.messages", "a power cut may lose more"),
-        ("flush.ms=10", "--add-config flush.ms=20", "flush.ms changes from 10 to 20"),
+        ("flush.messages=1", "--add-config flush.messages=2", "a power cut may lose acknowledged records"),
+        ("flush.messages=2 flush.ms=10", "--add-config flush.ms=20", "flush.ms changes from 10 to 20"),
         ("cleanup.policy=compact", "--add-config cleanup.policy=[compact,delete]", "deleted by retention, even the latest"),
         ("", "--add-config cleanup.policy=compact", "deleted unless they are the latest of a key"),
         ("retention.ms=7200000", "--delete-config retention.ms", "retention.ms changes from 7200000 to 3600000"),
@@ -126,6 +126,7 @@ def operator(nodes: Cluster, run: Run, tmp_path: Path) -> Operator:
         ("cleanup.policy=compact min.compaction.lag.ms=9", "--delete-config min.compaction.lag.ms", "misses values"),
         ("", "--add-config retention.ms=-1,min.insync.replicas=3,flush.messages=1,max.message.bytes=1000", None),
         ("cleanup.policy=compact", "--add-config retention.ms=1", None),
+        ("flush.messages=1 flush.ms=10", "--add-config flush.ms=20", None),
     ],
 )
 def test_risky_topic_settings_give_warnings(

@@ -62,6 +62,11 @@ def test_environments_of_common_kafka_images_are_accepted(
     assert (cluster_id(environment), foreign(environment)) == (cluster, [])
 
 
+@pytest.mark.parametrize(("text", "expected"), [(BITNAMI, 1), (CONFLUENT, 1), (TESTCONTAINERS, 2**63 - 1)])
+def test_every_record_is_fsynced_unless_the_environment_turns_that_off(text: str, expected: int) -> None:
+    assert BrokerConfig(combine(None, variables(text), [])).value("log.flush.interval.messages") == expected
+
+
 def test_a_node_of_a_dynamic_quorum_does_not_become_a_cluster_of_its_own() -> None:
     config = BrokerConfig(combine(None, {"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "k1:9093,k2:9093"}, []))
     assert (config.joins_quorum, config.is_alone) == (True, False)

@@ -58,8 +58,8 @@ def setting(name: str, value: object, resource: str = "t", kind: int = TOPIC_RES
     ("configs", "name", "safer", "riskier", "consequence"),
     [
         ({}, "min.insync.replicas", 2, 1, "acks=all is acknowledged with fewer copies"),
-        ({}, "flush.messages", 1, 2, "a power cut may lose more acknowledged records"),
-        ({}, "flush.ms", 10, 11, "a power cut may lose more acknowledged records"),
+        ({}, "flush.messages", 1, 2, "a power cut may lose acknowledged records"),
+        ({"flush.messages": "2"}, "flush.ms", 10, 11, "a power cut may lose more acknowledged records"),
         ({}, "retention.ms", 1, 0, "records beyond that are deleted"),
         ({}, "retention.ms", -1, 10**12, "records beyond that are deleted"),
         ({}, "retention.bytes", -1, 0, "records beyond that are deleted"),

@@ -5,6 +5,7 @@ reserve file (space that the broker keeps for emergencies) and set `capacity_byt
 """
 
 import pytest
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.log.disk_reserve import RESERVE_FILE
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.node.broker import Broker
@@ -26,7 +27,7 @@ def offsets_log(broker: Broker) -> NodeCoordinatorLog:
 
 def started_with_topic(machine: Machine, **settings: str) -> tuple[Broker, NodeCoordinatorLog]:
     """Start a broker and ask for the topic; return the broker and the log under test."""
-    broker = machine.start(**settings)
+    broker = machine.start(**WITHOUT_FSYNC, **settings)
     log = offsets_log(broker)
     log.ensure_topic()
     machine.run()
@@ -44,7 +45,7 @@ def test_failure_to_create_the_topic_is_logged_once(machine: Machine, caplog: py
 
 
 def append(log: NodeCoordinatorLog, *records: tuple[bytes, bytes | None], partition: int = 0, epoch: int = 0) -> ErrorCode:
-    """Append a batch and return the error code. With a single replica it is committed at once."""
+    """Append a batch and return the error code. With a single replica and without fsync it is committed at once."""
     try:
         log.append(partition, epoch, build_batch(records))
     except KafkaError as error:
@@ -77,7 +78,7 @@ def test_the_topic_is_made_once_with_its_settings(machine: Machine) -> None:
 
 
 def test_an_existing_topic_without_a_compression_type_is_kept_and_not_recompressed(machine: Machine) -> None:
-    broker = machine.start(compression_type="gzip")
+    broker = machine.start(**WITHOUT_FSYNC, compression_type="gzip")
     services = broker.services
     earlier = offsets_topic(services.config)._replace(settings={"cleanup.policy": "compact"})
     NodeCoordinatorLog(earlier, services.config.node_id, services.metadata, services.replicas, services.controller).ensure_topic()

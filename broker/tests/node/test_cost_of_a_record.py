@@ -1,4 +1,4 @@
-"""Holds the work that one small record costs, from its Produce to the response and to a waiting consumer's next Fetch.
+"""Holds the work that one small record costs without fsync, from its Produce to the response and a consumer's next Fetch.
 
 At a few hundred requests a second the CPU caches are cold, and latency follows the amount of code that a request touches
 (docs/adr/0125). So this counts calls instead of measuring time. The brokers are simulated, and only their own functions count.
@@ -20,6 +20,7 @@ from typing import Any
 import pytest
 import tinykraft
 import tinykraft_wire
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft_wire.protocol.message import Request
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
@@ -88,7 +89,7 @@ class Client(asyncio.BufferedProtocol):
 
 def usual_cost(replicas: tuple[int, ...]) -> Cost:
     """Return the median cost of some records, because heartbeats and other periodic work fall on a few of them."""
-    machines = Machines()
+    machines = Machines(**WITHOUT_FSYNC)
     machines.wires.delay_ms_max = 0
     machines.wires.piece = lambda available: available
     machines.start()

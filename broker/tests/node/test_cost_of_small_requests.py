@@ -4,6 +4,7 @@ import sys
 from collections.abc import Sequence
 
 import pytest
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.server.services import PARTITIONS_AT_ONCE
 from tinykraft_wire.protocol.message import Request
 from tinykraft_wire.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
@@ -30,7 +31,7 @@ OFFSETS = 10
 
 def with_topic(partitions: int, replicas: list[int]) -> Machines:
     """Return brokers with a topic "t", all of whose partitions broker 1 leads."""
-    machines = Machines(offsets_topic_replication_factor=str(len(replicas)), offsets_topic_num_partitions="3")
+    machines = Machines(offsets_topic_replication_factor=str(len(replicas)), offsets_topic_num_partitions="3", **WITHOUT_FSYNC)
     machines.wires.delay_ms_max = 0
     machines.wires.piece = lambda available: available
     machines.start()

@@ -1,6 +1,7 @@
 """Tests of DeleteRecords in a simulated cluster: it waits for every live replica, and deleted records do not come back."""
 
 import pytest
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 
@@ -11,8 +12,12 @@ RECORDS = 5
 
 @pytest.fixture
 def three() -> Machines:
-    """A running cluster with five records in the topic `t`."""
-    machines = Machines()
+    return with_records()
+
+
+def with_records(**settings: str) -> Machines:
+    """Return a running cluster with five records in the topic `t`."""
+    machines = Machines(**settings)
     machines.start()
     machines.create()
     for _ in range(RECORDS):
@@ -72,8 +77,9 @@ def test_pending_deletion_fails_when_the_leader_changes(three: Machines) -> None
 
 @pytest.mark.ci
 @pytest.mark.parametrize("others", ["asked", "idle"])
-def test_deleted_records_stay_deleted_after_all_brokers_crash(three: Machines, others: str) -> None:
+def test_without_fsync_deleted_records_stay_deleted_after_all_brokers_crash(others: str) -> None:
     """The leader stores the new start offset at once, and followers with their next flush, which only "idle" waits for."""
+    three = with_records(**WITHOUT_FSYNC)
     assert delete(three, 3) == (ErrorCode.NONE, 3)
     if others == "idle":
         three.run(200_000)

@@ -2,7 +2,9 @@
 
 import pytest
 from tinykraft.client import ClientConnection
+from tinykraft.log.log_manager import RECOVERY_POINTS
 from tinykraft.log.partition_log import PartitionLog
+from tinykraft.metadata.image import BROKER_RESOURCE
 from tinykraft.storage.port import Lane
 from tinykraft_wire.client.exchange import Outcome
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -22,9 +24,9 @@ SLOW_MS = 300
 NEVER = str(2**63 - 1)
 
 
-def configure(machines: Machines, name: str, value: str) -> None:
+def configure(machines: Machines, name: str, value: str, topic: str = "t") -> None:
     change = AlterableConfig(name=name, config_operation=SET, value=value)
-    resource = AlterConfigsResource(resource_type=TOPIC, resource_name="t", configs=[change])
+    resource = AlterConfigsResource(resource_type=TOPIC, resource_name=topic, configs=[change])
     assert machines.ask(LEADER, IncrementalAlterConfigsRequest(resources=[resource])).responses[0].error_code == ErrorCode.NONE
     machines.run(1000)
 
@@ -61,7 +63,6 @@ def codes(answers: list[Outcome]) -> list[int]:
     ("slow", "acks", "waits"), [(LEADER, -1, True), (LEADER, 1, True), (FOLLOWER, -1, True), (FOLLOWER, 1, False)]
 )
 def test_a_record_is_acknowledged_after_the_fsyncs(machines: Machines, slow: int, acks: int, *, waits: bool) -> None:
-    configure(machines, "flush.messages", "1")
     machines[slow].storage.fsync_delay_ms = SLOW_MS
     took_ms = time_of_produce(machines, acks=acks)
     assert (took_ms >= SLOW_MS) == waits
@@ -69,8 +70,8 @@ def test_a_record_is_acknowledged_after_the_fsyncs(machines: Machines, slow: int
 
 
 @pytest.mark.ci
-def test_power_cut_of_all_brokers_loses_nothing_when_every_message_is_flushed() -> None:
-    machines = Machines(log_flush_interval_messages="1")
+def test_power_cut_of_all_brokers_loses_nothing() -> None:
+    machines = Machines()
     machines.start()
     machines.create()
     for _ in range(20):
@@ -87,7 +88,6 @@ def test_power_cut_of_all_brokers_loses_nothing_when_every_message_is_flushed() 
 @pytest.mark.ci
 @pytest.mark.parametrize("acks", [-1, 1])
 def test_one_fsync_serves_many_requests(machines: Machines, acks: int) -> None:
-    configure(machines, "flush.messages", "1")
     machines[LEADER].storage.fsync_delay_ms = SLOW_MS
     before = machines[LEADER].storage.fsyncs(Lane.PARTITIONS)
     responses: list[Outcome] = []
@@ -107,10 +107,10 @@ def test_fewer_records_than_flush_messages_wait_for_nothing(machines: Machines) 
     assert [time_of_produce(machines, acks=1) >= SLOW_MS for _ in range(6)] == [False, False, True] * 2
 
 
-def test_a_topic_without_the_setting_does_not_wait_for_one_with_it(machines: Machines) -> None:
+def test_a_topic_without_fsync_does_not_wait_for_one_with_it(machines: Machines) -> None:
     machines.create("u")
     machines.wait_until_in_sync("u")
-    configure(machines, "flush.messages", "1")
+    configure(machines, "flush.messages", NEVER, "u")
     assert machines.produce("u") is ErrorCode.NONE
     machines[FOLLOWER].storage.fsync_delay_ms = 2000
     responses: list[Outcome] = []
@@ -119,8 +119,7 @@ def test_a_topic_without_the_setting_does_not_wait_for_one_with_it(machines: Mac
     assert responses == []
 
 
-def test_waiting_producers_are_released_when_flush_messages_is_reset(machines: Machines) -> None:
-    configure(machines, "flush.messages", "1")
+def test_waiting_producers_are_released_when_fsync_is_turned_off(machines: Machines) -> None:
     for node_id in IDS:
         machines[node_id].storage.delay_fsyncs(8000)
     responses: list[Outcome] = []
@@ -133,6 +132,8 @@ def test_waiting_producers_are_released_when_flush_messages_is_reset(machines: M
 
 
 def test_flush_ms_limits_the_age_of_unsynced_records_without_delaying_producers(machines: Machines) -> None:
+    configure(machines, "flush.messages", NEVER)
+    assert machines.produce() is ErrorCode.NONE
     assert unflushed(machines) == [1, 1, 1]
     configure(machines, "flush.ms", "400")
     assert unflushed(machines) == [0, 0, 0]
@@ -142,3 +143,19 @@ def test_flush_ms_limits_the_age_of_unsynced_records_without_delaying_producers(
     assert unflushed(machines) == [2, 2, 2]
     machines.run(150)
     assert unflushed(machines) == [0, 0, 0]
+
+
+def test_dynamic_broker_setting_turns_fsync_off_for_existing_topics(machines: Machines) -> None:
+    change = AlterableConfig(name="log.flush.interval.messages", config_operation=SET, value=NEVER)
+    resource = AlterConfigsResource(resource_type=BROKER_RESOURCE, resource_name="", configs=[change])
+    machines.ask(LEADER, IncrementalAlterConfigsRequest(resources=[resource]))
+    machines.run(1000)
+    assert machines.produce() is ErrorCode.NONE
+    assert unflushed(machines) == [1, 1, 1]
+
+
+@pytest.mark.ci
+def test_recovery_point_is_checkpointed_although_no_log_waits_for_the_periodic_flush(machines: Machines) -> None:
+    """Otherwise a start after a crash would check every log from its beginning."""
+    machines.run(70_000)  # More than log.flush.offset.checkpoint.interval.ms.
+    assert b"\nt 0 1\n" in machines[LEADER].storage.read(f"/data/{RECOVERY_POINTS}")

@@ -6,6 +6,7 @@ aborts a transaction, and `Producer(7, 0)` is producer 7 in epoch 0.
 """
 
 import pytest
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.coordinator.journal import NO_PRODUCER, Producer
 from tinykraft.group.manager import Coordinator
 from tinykraft.group.records import offset_record
@@ -173,6 +174,7 @@ def test_markers_with_a_delete_horizon_of_a_day_are_removed_early_too(machine: M
 
 
 def test_a_marker_is_fsynced_within_seconds(machine: Machine) -> None:
+    machine.settings |= WITHOUT_FSYNC
     broker = started(machine)
     transaction(broker, 0)
     assert log_of(broker).persisted_end_offset == 0
@@ -188,10 +190,14 @@ def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> 
     def coordinating() -> list[int]:
         return [number for number, node in three.nodes.items() if node.services.groups.runtime.machines]
 
-    def work(broker: Broker) -> None:
+    def work(broker: Broker) -> list[list[int]]:
+        """Return the sizes of the running replicas after each transaction."""
+        sizes = []
         for number in range(COMMITS // 2):
             transaction(broker, number)
             three.time.run_until(three.time.now_ms + BETWEEN_COMMITS_MS)
+            sizes.append([log_of(node).size_bytes for node in three.nodes.values()])
+        return sizes
 
     three.wait(coordinating)
     (first,) = coordinating()
@@ -205,8 +211,9 @@ def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> 
     end(leader, 7, committed=False)
     work(leader)
     three.start(away)
-    work(leader)
-    assert [log_of(node).size_bytes < LIMIT for node in three.nodes.values()] == [True] * 3
+    # Each replica grows until its markers expire, and then shrinks, at a time of its own.
+    latest = work(leader)[-COMMITS // 8 :]
+    assert [min(sizes) < LIMIT and max(sizes) < 2 * LIMIT for sizes in zip(*latest, strict=True)] == [True] * 3
     # As the new coordinator, that follower must not have the aborted offset.
     three.kill(first)
     three.wait(coordinating)
@@ -214,9 +221,9 @@ def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> 
     assert offsets(three.nodes[away]) == {0: COMMITS // 2 - 2}
 
 
-def coordinated_by_three() -> tuple[Three, Broker, int]:
+def coordinated_by_three(**settings: str) -> tuple[Three, Broker, int]:
     """The cluster, its coordinator, and the replica that is elected after it."""
-    three = Three(offsets_topic_replication_factor="3", log_cleaner_backoff_ms="100", **SETTINGS)
+    three = Three(offsets_topic_replication_factor="3", log_cleaner_backoff_ms="100", **SETTINGS, **settings)
     three.nodes[1].services.groups.ensure_topic()
     three.wait(lambda: any(node.services.groups.runtime.machines for node in three.nodes.values()))
     three.wait(lambda: is_open_everywhere(three))
@@ -231,7 +238,7 @@ def is_in_sync(leader: Broker) -> bool:
 @pytest.mark.ci
 def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() -> None:
     """Otherwise a replica that loses the marker in a power cut would commit the aborted offset with the next transaction."""
-    three, leader, away = coordinated_by_three()
+    three, leader, away = coordinated_by_three(**WITHOUT_FSYNC)
 
     def work(pause_ms: int) -> None:
         for number in range(COMMITS // 8):

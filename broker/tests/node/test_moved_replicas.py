@@ -84,6 +84,7 @@ def test_a_transaction_stays_open_on_a_new_replica_that_lacks_its_beginning(clus
     moved = cluster.replica(3)
     assert (moved.log.log_start_offset, moved.last_stable_offset, moved.high_watermark) == (2, 2, 4)
     cluster.replicas(3).append_marker(moved, TxnMarker(7, 0, 0, committed=False))
+    cluster.run(100)  # The marker counts once it is fsynced.
     assert moved.last_stable_offset == 5
     assert [aborted.producer_id for aborted in moved.log.aborted_among(range(2, 5))] == [7]
     assert directories(cluster, 1) == directories(cluster, 2) == []

@@ -1,15 +1,17 @@
 """Tests of share groups when a power cut of all brokers loses records that the group has already acknowledged.
 
-New records then reuse those offsets, and must still be delivered.
+That happens only where fsync is turned off. New records then reuse those offsets, and must still be delivered.
 
 A share group (KIP-932) acquires and accepts records one by one. Its state is stored in an internal topic (`SHARE_GROUP_STATE`)
 through the persister, and can survive a power cut that the records do not.
 """
 
 import random
+from collections.abc import Mapping
 from typing import Any
 
 import pytest
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.metadata.topic_names import SHARE_GROUP_STATE
 from tinykraft.share.persister import StatePersister
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -32,8 +34,8 @@ class Queue:
     `restarts` power cuts come first, to raise the leader epoch.
     """
 
-    def __init__(self, restarts: int) -> None:
-        self.machines = Machines(share_coordinator_state_topic_num_partitions="1")
+    def __init__(self, restarts: int, settings: Mapping[str, str] = WITHOUT_FSYNC) -> None:
+        self.machines = Machines(share_coordinator_state_topic_num_partitions="1", **settings)
         self.machines.start()
         self.machines.create()
         self.topic_id = self.machines[1].broker.metadata.image.topics["t"].topic_id
@@ -62,6 +64,9 @@ class Queue:
     def cut_power(self) -> None:
         """Cut the power of all brokers after flushing only the share state, and restart them."""
         self._flush(SHARE_GROUP_STATE)
+        self.cut_power_at_once()
+
+    def cut_power_at_once(self) -> None:
         for node_id in IDS:
             self.machines[node_id].kill()
             self.machines[node_id].storage.crash(Unlucky(), "torn")
@@ -87,6 +92,18 @@ class Queue:
         if accepted:
             fetch(FINAL_EPOCH, accepted)
         return [offset for acquired in ranges for offset in range(acquired.first_offset, acquired.last_offset + 1)]
+
+
+@pytest.mark.ci
+def test_by_default_the_first_start_offset_and_acknowledgements_survive_a_cut_right_after_their_response() -> None:
+    queue = Queue(restarts=0, settings={})
+    queue.cut_power_at_once()  # Without its start offset of 0, the group would begin at the end of the log.
+    queue.produce(4, flushed=False)
+    for machine in queue.machines.up:
+        machine.storage.fsync_delay_ms = 100
+    assert queue.work(0, 2) == [0, 1, 2, 3]
+    queue.cut_power_at_once()
+    assert queue.work() == [1, 3]
 
 
 def after_a_cut(*accepted: int, restarts: int = 0) -> Queue:

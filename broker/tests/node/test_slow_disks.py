@@ -7,6 +7,7 @@ stops when no fsync has completed for `HANGS_MS`.
 import logging
 
 import pytest
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.node.disk_watch import CHECK_MS, HANGS_MS
 from tinykraft.storage.port import Lane
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -18,6 +19,16 @@ from .machines import IDS, Machines
 SESSION_MS = 9000  # broker.session.timeout.ms
 SLOW_MS = 12_000
 FOREVER_MS = 10**9
+
+
+@pytest.fixture
+def without_fsync() -> Machines:
+    """Three nodes in sync on the topic `t`, whose records wait for no disk. Only the metadata does."""
+    machines = Machines(**WITHOUT_FSYNC)
+    machines.start()
+    machines.create()
+    machines.wait_until_in_sync()
+    return machines
 
 
 def fencings(caplog: pytest.LogCaptureFixture) -> list[str]:
@@ -44,8 +55,9 @@ def test_single_broker_with_a_slow_disk_starts_and_is_not_fenced(machine: Machin
 
 @pytest.mark.ci
 @pytest.mark.parametrize("slow", IDS)
-def test_one_slow_disk_does_not_delay_the_cluster(machines: Machines, slow: int, caplog: pytest.LogCaptureFixture) -> None:
+def test_one_slow_disk_does_not_delay_the_cluster(without_fsync: Machines, slow: int, caplog: pytest.LogCaptureFixture) -> None:
     """This holds even for the active controller's disk, because the other two are a majority."""
+    machines = without_fsync
     caplog.set_level(logging.WARNING)
     controller = machines.controller
     machines[slow].storage.fsync_delay_ms = SLOW_MS
@@ -62,8 +74,18 @@ def test_one_slow_disk_does_not_delay_the_cluster(machines: Machines, slow: int,
 
 
 @pytest.mark.ci
-def test_slow_disks_of_a_majority_fence_no_broker(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
+def test_follower_whose_disk_hangs_delays_writes_only_until_it_leaves_the_isr(machines: Machines) -> None:
+    slow = next(node_id for node_id in IDS if node_id not in (machines.partition().leader, machines.controller))
+    machines[slow].storage.fsync_delay_ms = FOREVER_MS
+    assert machines.produce() is ErrorCode.REQUEST_TIMED_OUT
+    machines.until(lambda: slow not in machines.partition().isr)
+    assert machines.produce() is ErrorCode.NONE
+
+
+@pytest.mark.ci
+def test_slow_disks_of_a_majority_fence_no_broker(without_fsync: Machines, caplog: pytest.LogCaptureFixture) -> None:
     """Metadata waits for the second of two slow disks; records are acknowledged, and nobody is fenced."""
+    machines = without_fsync
     caplog.set_level(logging.WARNING)
     controller = machines.controller
     other = next(node_id for node_id in IDS if node_id != controller)
@@ -100,7 +122,7 @@ def test_a_disk_that_hangs_for_good_ends_its_broker(machines: Machines) -> None:
     machines.until(lambda: machines[slow].storage.fsyncs(Lane.QUORUM).waiting > 0)  # The metadata log's fsync queue.
     machines.run(HANGS_MS - CHECK_MS)
     assert machines[slow].fatal == []
-    assert machines.produce() is ErrorCode.NONE, "the broker serves until its disk counts as hanging"
+    assert machines.produce(timeout_ms=100) is ErrorCode.REQUEST_TIMED_OUT, "nothing is acknowledged without its fsync"
     machines.run(3 * CHECK_MS)
     assert ["the disk hangs" in reason for reason in machines[slow].fatal] == [True]
     machines[slow].kill()

@@ -13,6 +13,7 @@ from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import NodeClock, SimulatedClock
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.config.sources import SHIPPED
 from tinykraft.controller import brokers, isr
 from tinykraft.controller.context import DecisionContext
@@ -92,7 +93,7 @@ class Replica:
         self.storage.fsync_directory("/")
         voters = ",".join(f"{voter_id}@b{voter_id}:9093" for voter_id in cluster.node_ids)
         settings = SHIPPED | {"node.id": str(node_id), "controller.quorum.voters": voters} | cluster.settings
-        self.config = BrokerConfig(settings)
+        self.config = BrokerConfig(WITHOUT_FSYNC | settings)  # Tests of fsyncs set flush.messages.
         self.failures: list[LogDirFailure] = []
         self.heard = 0
         self.epoch = -1

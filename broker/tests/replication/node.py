@@ -8,6 +8,7 @@ from typing import Any
 from tinykraft.clock.simulated import WALL_START_MS, SimulatedClock
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.config.sources import SHIPPED
 from tinykraft.log.failure import LogDirFailure
 from tinykraft.log.log_manager import LogManager
@@ -58,7 +59,9 @@ class Node:
         self.storage.fsync_directory("/")
         self.failures: list[LogDirFailure] = []
         self.agreed: list[bytes] = []
-        self.config = BrokerConfig(SHIPPED | {name.replace("_", "."): value for name, value in settings.items()})
+        given = {name.replace("_", "."): value for name, value in settings.items()}
+        # Without fsync an append counts at once, so a test need not let time pass. Tests of fsyncs set flush.messages.
+        self.config = BrokerConfig(SHIPPED | WITHOUT_FSYNC | given)
         self.start()
 
     def start(self) -> None:

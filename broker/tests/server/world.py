@@ -13,6 +13,7 @@ from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.clock.slices import finish
 from tinykraft.config import BrokerConfig
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.config.sources import SHIPPED
 from tinykraft.network.port import ProtocolFactory
 from tinykraft.node.broker import Broker, World
@@ -101,7 +102,8 @@ class Node:
     def __init__(self, **overrides: str) -> None:
         self.clock = SimulatedClock()
         settings = SETTINGS | {name.replace("_", "."): value for name, value in overrides.items()}
-        self.config = BrokerConfig(SHIPPED | settings)
+        # Without fsync a write is answered in the turn of its request. Tests of fsyncs set flush.messages.
+        self.config = BrokerConfig(SHIPPED | WITHOUT_FSYNC | settings)
         self.fatal: list[str] = []
         world = World(self.clock, Randomness(1), SimulatedStorage(self.clock), NoNetwork())
         self.broker = Broker(self.config, world, self.fatal.append)

@@ -102,12 +102,10 @@ def _of_settings(name: str, old: TopicConfig, new: TopicConfig) -> Iterator[str]
         yield f"{change('min.insync.replicas')}, so acks=all is acknowledged with fewer copies"
     if new.unclean_leader_election_enable and not old.unclean_leader_election_enable:
         yield "with unclean.leader.election.enable, a replica that lacks acknowledged records may be elected, and they are lost"
-    for setting, is_raised in (
-        ("flush.messages", new.flush_messages > old.flush_messages),
-        ("flush.ms", new.flush_ms > old.flush_ms),
-    ):
-        if is_raised:
-            yield f"{change(setting)}, so a power cut may lose more acknowledged records"
+    if new.flush_messages > old.flush_messages:
+        yield f"{change('flush.messages')}, so a power cut may lose acknowledged records"
+    if new.flush_ms > old.flush_ms and new.flush_messages > 1:  # With 1, no acknowledged record waits for flush.ms.
+        yield f"{change('flush.ms')}, so a power cut may lose more acknowledged records"
     if name in STORED_IN and new.max_message_bytes < min(old.max_message_bytes, BY_NAME["message.max.bytes"].default):
         yield f"{change('max.message.bytes')}, so coordinators may fail to store {STORED_IN[name]}"
     yield from _of_cleanup(STORED_IN.get(name, "records"), old, new)

@@ -59,6 +59,7 @@ class CheckpointWriter:
         self._wanted: dict[str, bool] = {}
         self._next: dict[str, bytes] = {}
         self._stored: dict[str, bytes] = {}  # By path: the content of the last write, if that has succeeded.
+        self._listeners: dict[str, list[Callable[[bool], None]]] = {}
         self.in_use: set[str] = set()  # The paths whose last background write was refused because the file is held.
 
     def has_stored(self, path: str, data: bytes) -> bool:
@@ -74,7 +75,10 @@ class CheckpointWriter:
         self._storage.write_atomically(path, data)
         self._stored[path] = data
 
-    def write_soon(self, path: str, data: bytes) -> None:
+    def write_soon(self, path: str, data: bytes, done: Callable[[bool], None] | None = None) -> None:
+        """Replace the file in the background. `done` is told whether this content, or a later one, has become durable."""
+        if done is not None:
+            self._listeners.setdefault(path, []).append(done)
         self._next[path] = data
         if path not in self._wanted:
             self._begin(path)
@@ -101,6 +105,9 @@ class CheckpointWriter:
             self._stored[path] = data
         if path in self._next:
             self._begin(path)
+        else:
+            for done in self._listeners.pop(path, ()):
+                done(path in self._stored)
 
     def _fail(self, path: str, error: OSError) -> None:
         if isinstance(error, InUseError):

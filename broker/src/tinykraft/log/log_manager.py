@@ -96,8 +96,8 @@ class LogManager:
         self._log_starts: Offsets = {}
         self._first_dirty: Offsets = {}
         self._has_compacted = False
-        # The content of the log start offset checkpoint, as written or being written.
-        self._last_checkpointed: dict[str, Offsets] = {}
+        # The content of the checkpoints of recovery points and log start offsets, by file name, as written or being written.
+        self._noted: dict[str, Offsets] = {}
         self._checkpoints_are_old = False  # Whether the checkpoints on disk still have a partition that was deleted.
         # By errno, the time after which an error of one operation is logged again.
         self._log_refusal_again_ms: dict[int | None, int] = {}
@@ -158,7 +158,7 @@ class LogManager:
             self._storage.fsync_directory(self.directory)
         self._recovery_points = read_offsets(self._storage, self._path(RECOVERY_POINTS))
         self._log_starts = read_offsets(self._storage, self._path(LOG_STARTS))
-        self._last_checkpointed = {RECOVERY_POINTS: dict(self._recovery_points), LOG_STARTS: dict(self._log_starts)}
+        self._noted = {RECOVERY_POINTS: dict(self._recovery_points), LOG_STARTS: dict(self._log_starts)}
         self._first_dirty = read_offsets(self._storage, self._path(FIRST_DIRTY))
         self._has_compacted = bool(self._first_dirty)
         self.high_watermarks = read_offsets(self._storage, self._path(HIGH_WATERMARKS))
@@ -571,8 +571,7 @@ class LogManager:
     def flush_soon(self) -> None:
         """Fsync every log that has changed, then write the recovery points. This is called every flush interval."""
         waiting = [partition for partition in self.logs.values() if partition.needs_flush]
-        # A log that fsyncs every record is rarely waiting, but its recovery point has moved all the same.
-        if not waiting and (self._checkpoints.in_use or self._checkpointed() != self._last_checkpointed):
+        if not waiting and (self._checkpoints.in_use or self._have_offsets_moved()):
             self.write_recovery_points()
         left = len(waiting)
 
@@ -585,13 +584,22 @@ class LogManager:
         for partition in waiting:
             partition.flush_soon(finished)
 
-    def write_recovery_points(self) -> None:
-        """Write the checkpoints of recovery points, log start offsets and compaction progress, in the background."""
-        self._last_checkpointed = self._checkpointed()
-        for name, offsets in self._last_checkpointed.items():
+    def _have_offsets_moved(self) -> bool:
+        """Return whether a checkpoint is outdated. The fsyncs of flush.messages move recovery points, and write no checkpoint."""
+        checkpointed = self._checkpointed()
+        return any(checkpointed[name] != offsets for name, offsets in self._noted.items())
+
+    def write_recovery_points(self, on_starts_written: Callable[[bool], None] | None = None) -> None:
+        """Write the checkpoints of recovery points, log start offsets and compaction progress, in the background.
+
+        `on_starts_written` is told whether the checkpoint of the log start offsets has become durable.
+        """
+        checkpointed = self._checkpointed()
+        self._noted = {name: checkpointed[name] for name in (RECOVERY_POINTS, LOG_STARTS)}
+        for name, offsets in checkpointed.items():
             content = encode_offsets(offsets)
             with self.reserve.lend(len(content), is_essential=False):
-                self._checkpoints.write_soon(self._path(name), content)
+                self._checkpoints.write_soon(self._path(name), content, on_starts_written if name == LOG_STARTS else None)
 
     def _checkpointed(self) -> dict[str, Offsets]:
         """Return what `write_recovery_points` writes, by file name. A partition that is not open keeps its previous entries."""

@@ -147,6 +147,12 @@ class ReplicaFetcher:
         """Fetch the partitions again that a change of the metadata has freed from the throttle."""
         self._include(self.throttled.release())
 
+    def start_stored(self, partition: Partition) -> None:
+        """Have the next request tell the leader the partition's new log start offset."""
+        key = (partition.topic_id, partition.index)
+        if self._partitions.get(key) is partition and self._is_fetchable(key):
+            self._changed[key] = None
+
     def _include(self, partitions: Iterable[Partition]) -> None:
         self._changed.update(((partition.topic_id, partition.index), None) for partition in partitions)
 
@@ -286,7 +292,7 @@ class ReplicaFetcher:
             position = (
                 partition.log.log_end_offset,
                 partition.log.epochs.latest,
-                partition.log.log_start_offset,
+                partition.acknowledged_start,
                 partition.leader_epoch,
                 is_full,
             )

@@ -60,6 +60,10 @@ class Fetchers:
         if fetcher is not None:
             fetcher.flushed(partition)  # An fsync has ended, so the partition may be fetched again.
 
+    def start_stored(self, partition: Partition) -> None:
+        for fetcher in self._fetchers.values():
+            fetcher.start_stored(partition)
+
     def close(self) -> None:
         for fetcher in self._fetchers.values():
             fetcher.close()

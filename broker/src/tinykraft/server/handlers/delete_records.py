@@ -69,7 +69,7 @@ def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: 
             broker.replicas.when_deleted(partition, request.timeout_ms, partial(settled, partition, result))
     if starts:
         risk_log.warn_once(risk_log.of_deleted_records(starts, broker), context, broker)  # If a group has not read them yet.
-        # Persist the new start offsets, so that the records stay deleted after a crash.
+        # Even if the response waits for no fsync, the records should stay deleted after a crash.
         broker.logs.write_recovery_points()
     left -= 1
     return DEFERRED if left else response  # With DEFERRED, `settled` responds later.
