@@ -58,6 +58,7 @@ class SingleBroker:
         self.hosts = [self.host]
         self.brokers: str | tuple[str, ...] = BROKER
         self.oracle = Oracle(simulation.note)
+        self.oracle.survives_power_cuts = self.oracle.new_leaders_catch_up = simulation.fsyncs
         simulation.watchers.append(self.oracle)
 
     def plan(self, *, random_faults: bool = True) -> FaultPlan:

@@ -32,7 +32,7 @@ class Budget:
         self.wiped: set[int] = set()
         self._once_ready: set[int] = set()
         self.exceeded = 0
-        # True with flush.messages=1, where no power cut may lose an acknowledged record.
+        # True if the brokers fsync before they acknowledge, so that no power cut may lose an acknowledged record.
         self.unlimited = False
 
     def allows(self, host: Host, mode: CrashMode) -> bool:

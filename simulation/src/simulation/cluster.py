@@ -95,9 +95,7 @@ KINDS = {
     "cluster-wiped": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.WIPES * 4, *faults.QUORUM_CUTS, *["scanner"] * 6),
     "cluster-five": (*_COMMON_FAULTS, *faults.POWER_CUTS, *faults.WIPES * 3, *faults.QUORUM_CUTS * 3),
 }
-# Runs in which every record is fsynced before it is acknowledged: no power cut may lose one.
-FLUSHED = {"cluster-flushed": {"log.flush.interval.messages": "1"}}
-# Runs with unlimited power cuts, which may lose more than replication can survive (see `budget`).
+# Runs with unlimited power cuts and without fsync, which may lose more than replication can survive (see `budget`).
 BEYOND_BUDGET = frozenset({"cluster-beyond"})
 
 
@@ -115,12 +113,13 @@ class Cluster:
         self.simulation = simulation
         self.kind = kind
         size_settings = FIVE_SETTINGS if kind.endswith(FIVE) else {}
-        settings = {**SETTINGS, **size_settings, **FLUSHED.get(kind, {}), **(settings or {})}
+        settings = {**SETTINGS, **size_settings, **(settings or {})}
         self.nodes = self._add_hosts(settings)
         self.hosts = list(self.nodes.values())
         self.brokers: str | tuple[str, ...] = tuple(host.name for host in self.hosts if host.config.is_broker)
         self.audit = Audit(simulation, self.nodes)
-        self.audit.budget.unlimited = settings.get("log.flush.interval.messages") == "1"
+        # Fsync does not protect against a lost disk, so a run that loses disks keeps one replica untouched.
+        self.audit.budget.unlimited = simulation.fsyncs and set(faults.WIPES).isdisjoint(self.kinds[kind])
         self.oracle = ClusterOracle(simulation.note, self.audit, OFFSETS_PARTITIONS)
         simulation.watchers.append(self.oracle)
 

@@ -3,8 +3,8 @@
 It uses only the responses that clients received, and the disk's contents when a broker has started (`disk_view`). Clients and
 hosts call its methods, which raise InvariantBroken unless these invariants hold:
 - an acknowledged or consumed record keeps its offset and content through any crash of the process
-- a power cut (the machine "dies") loses only the end of a log, and no record that was fsynced, was below the recovery point on
-  disk, or was written before a clean stop
+- by default, a power cut (the machine "dies") loses nothing that was acknowledged or read; without fsync it loses only the end of
+  a log, and no record that was fsynced, was below the recovery point on disk, or was written before a clean stop
 - an idempotent producer's record has one offset, and is in the log if a later batch of that producer is acknowledged
 - each producer's records are in the order in which they were sent (of repeated ones, the first counts)
 - the high watermark that consumers see never decreases, and no consumer reads a record at or above it
@@ -102,6 +102,7 @@ class Oracle:
     responses_lag: bool = False
     # Whether a new leader may begin with a lower high watermark, since it waits for followers or for an fsync.
     new_leaders_catch_up: bool = False
+    survives_power_cuts: bool = False  # whether a power cut may lose no more than the death of the process does
     high_watermarks_by_epoch: dict[tuple[UUID, int, int], int] = field(default_factory=dict)  # by topic id, index, leader epoch
     machine_died: bool = False  # whether a machine died, and its broker has not been ready since
     machine_deaths: int = 0
@@ -273,7 +274,7 @@ class Oracle:
 
     def crashes(self, host: Host, mode: CrashMode) -> None:
         """Before a power cut, record which data must survive it."""
-        if mode == "process":
+        if mode == "process" or self.survives_power_cuts:
             return
         self.machine_died = True
         self.machine_deaths += 1

@@ -10,8 +10,9 @@ from simulation.cluster import Cluster
 from simulation.groups import kinds as groups
 from simulation.growing.cluster import GrowingCluster
 from simulation.transactions import kinds as transactions
-from simulation.transactions.kinds import FLUSHED  # the settings with which every record is fsynced
 from simulation.world import Simulation
+
+WITHOUT_FSYNC_SHARE = 0.25  # of the seeds, so that the recovery from lost records stays tested
 
 
 class TransactionsCluster(Cluster):
@@ -31,32 +32,38 @@ class GroupsCluster(Cluster):
     kinds, faults_until_ms, run_ms = groups.CLUSTER_KINDS, groups.FAULTS_UNTIL_MS, 0
 
     def __init__(self, simulation: Simulation, kind: str) -> None:
-        super().__init__(simulation, kind, groups.SETTINGS | (FLUSHED if kind.endswith("-flushed") else {}))
+        super().__init__(simulation, kind, groups.SETTINGS)
 
 
-class _FlushedSingleBroker(SingleBroker):
-    """One broker that fsyncs every record. Otherwise a power cut would undo what its coordinators have acknowledged."""
-
-    _settings: dict[str, str]
-
-    def __init__(self, simulation: Simulation, kind: str) -> None:
-        super().__init__(simulation, kind, self._settings | FLUSHED)
-        self.oracle.new_leaders_catch_up = True  # tells the checks that the high watermark may be lower after a restart
-
-
-class TransactionsAlone(_FlushedSingleBroker):
+class TransactionsAlone(SingleBroker):
     """One broker for a run with transactions."""
 
-    kinds, faults_until_ms, _settings = transactions.ALONE_KINDS, transactions.FAULTS_UNTIL_MS, transactions.SETTINGS
+    kinds, faults_until_ms = transactions.ALONE_KINDS, transactions.FAULTS_UNTIL_MS
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, transactions.SETTINGS)
 
 
-class GroupsAlone(_FlushedSingleBroker):
+class GroupsAlone(SingleBroker):
     """One broker for a run with a consumer group or a share group."""
 
-    kinds, faults_until_ms, _settings = groups.ALONE_KINDS, groups.FAULTS_UNTIL_MS, groups.SETTINGS
+    kinds, faults_until_ms = groups.ALONE_KINDS, groups.FAULTS_UNTIL_MS
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, groups.SETTINGS)
+
+
+def _fsyncs(simulation: Simulation, kind: str, *, random_faults: bool) -> bool:
+    """Decide whether the brokers fsync before they acknowledge, which is their default, or have Apache Kafka's setting."""
+    if kind.endswith(("-flushed", "-alone")):  # their power cuts would undo what coordinators have acknowledged
+        return True
+    if kind in cluster.BEYOND_BUDGET or not random_faults:  # these count on power cuts that lose records
+        return False
+    return simulation.rng("fsync").random() >= WITHOUT_FSYNC_SHARE
 
 
 def cluster_of(simulation: Simulation, kind: str, *, random_faults: bool = True) -> Cluster | SingleBroker:
+    simulation.fsyncs = _fsyncs(simulation, kind, random_faults=random_faults)
     if kind in GrowingCluster.kinds:
         return GrowingCluster(simulation, kind, random_faults=random_faults)
     for special in (TransactionsCluster, TransactionsAlone, GroupsCluster, GroupsAlone):

@@ -11,6 +11,7 @@ from typing import Protocol
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import NodeClock, SimulatedClock
 from tinykraft.config import BrokerConfig
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.config.sources import SHIPPED
 from tinykraft.network.simulated import SimulatedNetwork, Wires
 from tinykraft.node.broker import START_ERRORS, Broker, World
@@ -47,6 +48,8 @@ class Simulation:
         self.wires = Wires(self.clock, self.rng("wires"), watch=lambda line: self.note("wires", line))
         self.hosts: dict[str, Host] = {}
         self.watchers: list[Watcher] = []
+        # Whether brokers fsync before they acknowledge, as by default. Change it before any host is added.
+        self.fsyncs = True
         # Whether the power of a host may fail now; if not, only its process dies.
         self.may_tear: Callable[[Host], bool] = lambda host: True
 
@@ -90,6 +93,7 @@ class Host:
         self.network = SimulatedNetwork(simulation.wires, name)
         self.settings = (
             SHIPPED  # the settings of Kafka's default server.properties
+            | ({} if simulation.fsyncs else WITHOUT_FSYNC)
             | {
                 "node.id": str(node_id),
                 "listeners": f"PLAINTEXT://{name}:{PORT},CONTROLLER://{name}:{PORT + 1}",

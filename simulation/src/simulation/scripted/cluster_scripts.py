@@ -356,4 +356,4 @@ SCRIPTS = (
     leader_loses_power_and_is_back_at_once,
 )
 BEYOND_BUDGET = (all_lose_power,)  # run with checks that accept the loss of acknowledged records
-FLUSHED = (all_lose_power_while_they_flush,)  # run with flush.messages=1
+FLUSHED = (all_lose_power_while_they_flush,)  # run with fsync before each acknowledgement

@@ -18,9 +18,8 @@ SETTINGS = {
     "log.cleaner.backoff.ms": "1000",
     "replica.high.watermark.checkpoint.interval.ms": "1000",
 }
-FLUSHED = cluster.FLUSHED["cluster-flushed"]  # the settings with which every record is fsynced before it is acknowledged
 # On five nodes the workers must be able to go on while one replica is dead and another is cut off from the quorum.
-KIND_SETTINGS = {"transactions-flushed": FLUSHED, "transactions-five": {"default.replication.factor": "4"}}
+KIND_SETTINGS = {"transactions-five": {"default.replication.factor": "4"}}
 CLUSTER_KINDS = {
     "transactions": cluster.KINDS["cluster"],
     "transactions-disk": cluster.KINDS["cluster-disk"],
