@@ -33,6 +33,8 @@ x-kafka-settings: &kafka-settings
   KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: "3"
   KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: "3"
   KAFKA_TRANSACTION_STATE_LOG_MIN_ISR: "2"
+  # Fsync before acknowledging, since a power cut hits all three brokers. This is our broker's default, but not Apache Kafka's.
+  KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: "1"
 
 x-kafka-client: &kafka-client
   KAFKA_BOOTSTRAP_SERVERS: broker-1:19092,broker-2:19092,broker-3:19092

@@ -20,7 +20,7 @@ from board_cli.services import GROUPS, SERVICES, TOPICS
 from board_cli.startup import prepare, stores
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
-from tinykraft.testing import BrokerThread, Cluster
+from tinykraft.testing import BrokerProcess, BrokerThread, Cluster
 
 
 class Stop(Exception):
@@ -50,6 +50,21 @@ def test_topic_creation_is_idempotent_and_event_topics_have_unlimited_retention(
         }
         # What waits in a queue for a day is out of date.
         assert retention == dict.fromkeys(events, "-1") | dict.fromkeys(queues, "86400000")
+
+
+@pytest.mark.ci
+def test_event_topics_are_fsynced_on_a_cluster_that_does_not_unless_it_refuses_that() -> None:
+    warnings: list[str] = []
+    with BrokerProcess() as broker, broker.faults() as faults:
+        faults.fail("CreateTopics", "POLICY_VIOLATION", times=1, topic=TOPICS[0])
+        prepare.create_topics(broker.bootstrap_servers, go_on, warnings.append)
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        names = [*TOPICS[:2], f"{TOPICS[0]}.{GROUPS[0]}.dlt"]
+        configs = admin.describe_configs([ConfigResource(ResourceType.TOPIC, name) for name in names])
+        found = {resource.name: future.result()["flush.messages"].value for resource, future in configs.items()}
+    assert found == dict.fromkeys(names, "1") | {TOPICS[0]: str(2**63 - 1)}
+    (warning,) = warnings
+    assert warning.startswith(f"warning: {TOPICS[0]} lacks flush.messages=1")
 
 
 @pytest.mark.ci

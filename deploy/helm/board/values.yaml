@@ -73,6 +73,8 @@ kafka:
     auto.create.topics.enable: false
     default.replication.factor: 3
     min.insync.replicas: 2
+    # Fsync before acknowledging. This is our broker's default, but not Apache Kafka's.
+    log.flush.interval.messages: 1
     offsets.topic.replication.factor: 3
     transaction.state.log.replication.factor: 3
     transaction.state.log.min.isr: 2

@@ -29,7 +29,7 @@ def choose(layout: Layout, requested: int | None, say: Callable[[str], None]) ->
         return 1 if os.path.exists(layout.data / SINGLE_FILE) else BROKERS
     if layout.external_broker or not layout.low_memory or not _is_club(layout):
         return BROKERS
-    say(f"board: a club on a small server begins with one broker, which fsyncs every write; for more, run {PROGRAM} brokers add")
+    say(f"board: a club on a small server begins with one broker; for more, run {PROGRAM} brokers add")
     return 1
 
 

@@ -27,6 +27,8 @@ PARTITIONS = partitions.DEFAULT
 REPLICAS = 3
 # Settings of event topics: projections are rebuilt from the whole log, so only a purge may delete events.
 RETENTION_SETTINGS = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+# Apache Kafka acknowledges a record before its fsync, unless the topic has this. A hosted cluster may refuse it.
+FSYNC_SETTINGS = {"flush.messages": "1"}
 # Settings of the classic queues for periodic jobs. A job that has waited for more than a day is obsolete.
 JOBS_RETENTION_MS = 24 * 3600 * 1000
 CREATE_TIMEOUT_SECONDS = 15
@@ -35,6 +37,7 @@ _SLOW_CLUSTER_TIMEOUT_SECONDS = 120
 _RETRY_SECONDS = 0.2
 
 T = TypeVar("T")
+_REFUSED_SETTINGS = (KafkaError.POLICY_VIOLATION, KafkaError.INVALID_CONFIG)
 _FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZATION_FAILED)
 _NOT_READY = (
     *(KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.LEADER_NOT_AVAILABLE, KafkaError.NOT_LEADER_FOR_PARTITION),
@@ -67,7 +70,7 @@ def create_topics(
             topics = _wanted_topics(brokers, classic_queues, count)
             descriptions = _describe(admin, [topic.topic for topic in topics], check)
             if missing := [topic for topic in topics if topic.topic not in descriptions]:
-                _create(admin, missing, check)
+                _create(admin, missing, check, warn)
                 descriptions = _describe(admin, [topic.topic for topic in topics], check)
             if unknown := [topic.topic for topic in topics if topic.topic not in descriptions]:
                 why = f"it has accepted {unknown[0]}, but does not list it yet. It may be overloaded; try again"
@@ -103,7 +106,7 @@ def _replicas(brokers: int) -> int:
 def _wanted_topics(brokers: int, queues: Sequence[str] | None = None, count: int = PARTITIONS) -> list[NewTopic]:
     replicas = _replicas(brokers)
     counts = dict.fromkeys(TOPICS, count) | dict.fromkeys(dead_letter_topics(), PARTITIONS)
-    events = [NewTopic(name, number, replicas, config=dict(RETENTION_SETTINGS)) for name, number in counts.items()]
+    events = [NewTopic(name, number, replicas, config=RETENTION_SETTINGS | FSYNC_SETTINGS) for name, number in counts.items()]
     if queues is None:
         queues = [service.jobs_topic for service in SERVICES.values() if service.jobs]
     return events + [NewTopic(name, 1, replicas, config={"retention.ms": str(JOBS_RETENTION_MS)}) for name in queues]
@@ -123,7 +126,7 @@ def _describe(admin: AdminClient, names: list[str], check: Check) -> dict[str, T
     return descriptions
 
 
-def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
+def _create(admin: AdminClient, topics: list[NewTopic], check: Check, warn: Callable[[str], None]) -> None:
     """Create the topics. Raises CliError if the board may not, and KafkaException for any other error."""
     futures = admin.create_topics(topics, request_timeout=REQUEST_TIMEOUT_SECONDS)
     forbidden = []
@@ -134,6 +137,10 @@ def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
             if error.args[0].code() in _FORBIDDEN:
                 settings = " ".join(f"--config {name}={value}" for name, value in (topic.config or {}).items())
                 forbidden.append(f"--topic {topic.topic} --partitions {topic.num_partitions} {settings}")
+            elif error.args[0].code() in _REFUSED_SETTINGS and FSYNC_SETTINGS.items() <= topic.config.items():
+                topic.config = {name: value for name, value in topic.config.items() if name not in FSYNC_SETTINGS}
+                _create(admin, [topic], check, warn)
+                warn(f"warning: {topic.topic} lacks flush.messages=1, so a power cut may lose events: {error.args[0].str()}")
             elif error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
                 raise
     if forbidden:
@@ -189,7 +196,7 @@ def _settle_partitions(
     else:  # A history that has lost its beginning passes only with the default number, so one period restores it.
         periods = () if history.has_beginning else (partitions.Period(0, PARTITIONS),)
     if not has_history_topic and count > PARTITIONS:
-        _create(admin, [NewTopic(partitions.HISTORY_TOPIC, 1, replicas, config=dict(RETENTION_SETTINGS))], check)
+        _create(admin, [NewTopic(partitions.HISTORY_TOPIC, 1, replicas, config=RETENTION_SETTINGS | FSYNC_SETTINGS)], check, warn)
     # Rewrite a damaged history. Its first period starts at time 0, which makes readers discard all earlier records.
     for period in periods:
         partitions.append(bootstrap_servers, period._asdict())

@@ -25,7 +25,7 @@ from tinykraft_wire.record.records import Record
 
 from tinykraft_celery.cluster import Cluster, Placement
 from tinykraft_celery.errors import NotAllowed, Refused, check
-from tinykraft_celery.kafka.configs import describe, raise_size_limit
+from tinykraft_celery.kafka.configs import describe, raise_size_limit, turn_on_fsync
 from tinykraft_celery.kafka.groups import RESET, prepare_group, progress_of, require_share_groups
 from tinykraft_celery.kafka.producer import Outgoing, Producer
 from tinykraft_celery.kafka.reader import EARLIEST, Table, offset_of
@@ -87,7 +87,7 @@ def can_create(options: Options, name: str) -> bool:
 
 
 def create_topic(cluster: Cluster, topic: Topic) -> None:
-    """Create a topic. If it exists, raise its size limit to that of the options, or log a warning if that is refused."""
+    """Create a topic. If it exists, raise its size limit to that of the options and turn on fsync, or warn if that is refused."""
     is_new = cluster.persist(partial(cluster.find, topic)) is None
     cluster.persist(partial(cluster.place, topic))
     if cluster.options.create and not is_new:
@@ -95,6 +95,11 @@ def create_topic(cluster: Cluster, topic: Topic) -> None:
             cluster.persist(lambda: raise_size_limit(cluster, cluster.place(topic), size_limit(cluster.options)))
         except Refused as error:
             log.warning("The size limit of topic %s stays as it is: %s", topic.name, error)
+    if cluster.options.create and not is_new and topic.is_durable:
+        try:
+            cluster.persist(lambda: turn_on_fsync(cluster, cluster.place(topic)))
+        except Refused as error:
+            log.warning("Topic %s may lack flush.messages=1, without which a power cut loses tasks: %s", topic.name, error)
 
 
 class Queue:

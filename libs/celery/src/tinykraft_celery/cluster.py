@@ -3,10 +3,12 @@
 All threads share it without a lock, so a fork is always safe. An unavailable broker clears the cached leaders and coordinators.
 """
 
+import logging
 import time
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
 from tinykraft_wire.client.security import ClientSecurity, SecurityError
@@ -26,8 +28,9 @@ from tinykraft_celery.errors import BadOption, NotAllowed, Refused, Unavailable,
 from tinykraft_celery.link import REQUEST_TIMEOUT_S, Link, R, time_left, within
 from tinykraft_celery.options import Address, Options
 from tinykraft_celery.threads import socket_owner
-from tinykraft_celery.topics import Topic
+from tinykraft_celery.topics import FLUSH_MESSAGES, Topic
 
+log = logging.getLogger("tinykraft_celery")
 IDLE_LINKS_MAX = 16
 METADATA_AGE_MAX_S = 300  # Partitions that were added to a topic are used after this time.
 BACKOFF_S = (0.02, 0.5)  # The first and the longest pause between two attempts.
@@ -186,6 +189,8 @@ class Cluster:
             raise Refused(f"topic {topic.name} does not exist, and the option create is false; {fix}")
         replicas = self.options.replication_factor or min(3, self._broker_count)
         configs = [*topic.configs, ("min.insync.replicas", "2" if replicas > 2 else "1")]
+        if topic.is_durable:
+            configs.append((FLUSH_MESSAGES, "1"))
         wanted = CreatableTopic(
             name=topic.name,
             num_partitions=1,
@@ -195,7 +200,10 @@ class Cluster:
         request = CreateTopicsRequest(topics=[wanted], timeout_ms=int(REQUEST_TIMEOUT_S * 1000))
         result = self.ask_any(request, CreateTopicsResponse).topics[0]
         if result.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION and topic.fallback_name:
-            self._create(Topic(topic.fallback_name, topic.configs))
+            self._create(replace(topic, name=topic.fallback_name, fallback_name=""))
+        elif result.error_code in (ErrorCode.POLICY_VIOLATION, ErrorCode.INVALID_CONFIG) and topic.is_durable:
+            self._create(replace(topic, is_durable=False))  # A hosted cluster may keep this setting to itself.
+            log.warning("Topic %s lacks flush.messages=1, so a power cut may lose tasks: %s", topic.name, result.error_message)
         elif result.error_code != ErrorCode.TOPIC_ALREADY_EXISTS:
             try:
                 check(result.error_code, "Create", f"topic {topic.name}", result.error_message)

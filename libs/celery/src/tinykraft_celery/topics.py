@@ -15,6 +15,8 @@ NAME_MAX = 160
 # Room for a record's key and headers. With the default max_task_bytes it makes 1,048,588, Kafka's default max.message.bytes.
 RECORD_ROOM_BYTES = 48_588
 _HOUR_MS = 3_600_000
+# With the value 1, a broker fsyncs a record before it acknowledges it. Apache Kafka's default is never to wait for that.
+FLUSH_MESSAGES, FLUSH_NEVER = "flush.messages", str(2**63 - 1)
 
 
 @dataclass(frozen=True)
@@ -25,6 +27,8 @@ class Topic:
     configs: tuple[tuple[str, str], ...]
     # Kafka refuses a name that differs from an existing one only in '.' and '_'. The topic then gets this name.
     fallback_name: str = ""
+    # Whether its records must survive a power cut, so that it gets flush.messages=1 where the cluster allows that.
+    is_durable: bool = False
 
 
 @dataclass(frozen=True)
@@ -74,7 +78,7 @@ def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -
         topic_name += "-" + _digest(name)
     # retention.bytes is unlimited, because a cluster-wide size limit would delete waiting tasks.
     configs = {**configs, "retention.bytes": -1, "max.message.bytes": size_limit(options)}
-    return Topic(topic_name, tuple((key, str(value)) for key, value in configs.items()), fallback)
+    return Topic(topic_name, tuple((key, str(value)) for key, value in configs.items()), fallback, is_durable=kind != "exchange")
 
 
 def size_limit(options: Options) -> int:

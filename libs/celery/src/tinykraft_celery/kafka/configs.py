@@ -15,6 +15,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_celery.cluster import Cluster, Placement
 from tinykraft_celery.errors import check
 from tinykraft_celery.options import Address
+from tinykraft_celery.topics import FLUSH_MESSAGES, FLUSH_NEVER
 
 RESOURCE_TYPES = {"topic": 2, "group": 32}  # The codes of Kafka's protocol.
 SIZE_LIMIT = "max.message.bytes"
@@ -40,3 +41,9 @@ def raise_size_limit(cluster: Cluster, placement: Placement, size: int) -> None:
     limit = describe(cluster, placement.leader(), "topic", placement.name, [SIZE_LIMIT]).get(SIZE_LIMIT)
     if int(limit or 0) < size:
         alter(cluster, "topic", placement.name, {SIZE_LIMIT: str(size)})
+
+
+def turn_on_fsync(cluster: Cluster, placement: Placement) -> None:
+    """Set the topic's `flush.messages` to 1 if it has Apache Kafka's default. Any other value is somebody's choice."""
+    if describe(cluster, placement.leader(), "topic", placement.name, [FLUSH_MESSAGES]).get(FLUSH_MESSAGES) == FLUSH_NEVER:
+        alter(cluster, "topic", placement.name, {FLUSH_MESSAGES: "1"})
