@@ -55,9 +55,11 @@ DRILLS = (
         ),
         details=Text(
             "빠른 쓰기에는 대가가 있습니다. acks=1로 응답받은 레코드는 팔로워가 가져가기 전에 리더가 죽으면 사라집니다. 그래서 "
-            "이 게시판은 acks=all을 씁니다.",
+            "이 게시판은 acks=all을 씁니다. 이 브로커들은 응답하기 전에 레코드를 fsync하므로, 모두 한꺼번에 정전되어도 응답받은 "
+            "레코드는 남습니다. Apache Kafka는 flush.messages=1일 때만 그렇게 합니다.",
             "The faster writes have a price. With acks=1, an acknowledged record is lost if the leader dies before a follower "
-            "has fetched it. That is why this board uses acks=all.",
+            "has fetched it. That is why this board uses acks=all. Its brokers also fsync a record before they acknowledge it, "
+            "so it survives a power cut of all of them. Apache Kafka does that only with flush.messages=1.",
         ),
         otherwise=Text(
             "일시 정지된 팔로워가 처음부터 ISR에 없었다면 acks=all도 바로 끝나고, 끝내 ISR에서 빠지지 않으면 응답을 받지 "
