@@ -25,8 +25,9 @@ SECOND_MS = 1000
 class Lab:
     """A running broker without random faults, with a topic, a producer and a consumer."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, fsyncs: bool = True) -> None:
         self.simulation = Simulation("disk")
+        self.simulation.fsyncs = fsyncs
         self.oracle = Oracle(self.simulation.note)
         self.simulation.watchers.append(self.oracle)
         self.host: Host = self.simulation.add_host(BROKER, 1, SETTINGS)
@@ -136,8 +137,8 @@ def test_partition_created_on_a_full_disk_accepts_writes_once_space_is_free() ->
 
 
 @pytest.mark.ci
-def test_slow_fsync_delays_topic_creation_but_not_producers() -> None:
-    lab = Lab()
+def test_slow_fsync_delays_topic_creation_but_not_producers_that_wait_for_none() -> None:
+    lab = Lab(fsyncs=False)
     lab.host.storage.fsync_delay_ms = 3 * SECOND_MS
     lab.run(4 * SECOND_MS)  # Let the operations in progress finish.
     before = lab.acknowledged

@@ -8,9 +8,8 @@ from waiting import wait_until
 def flush_messages(project, topic):
     cluster = project.cluster
     placement = cluster.persist(lambda: cluster.place(topic))
-    return cluster.persist(lambda: describe(cluster, placement.leader(), "topic", placement.name, [FLUSH_MESSAGES]))[
-        FLUSH_MESSAGES
-    ]
+    settings = cluster.persist(lambda: describe(cluster, placement.leader(), "topic", placement.name, [FLUSH_MESSAGES]))
+    return settings[FLUSH_MESSAGES]
 
 
 def test_topics_of_tasks_are_fsynced_and_those_of_broadcasts_are_not(project):
