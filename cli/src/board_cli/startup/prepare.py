@@ -134,11 +134,12 @@ def _create(admin: AdminClient, topics: list[NewTopic], check: Check, warn: Call
         try:
             _wait(futures[topic.topic], check)
         except KafkaException as error:
+            config = topic.config or {}
             if error.args[0].code() in _FORBIDDEN:
-                settings = " ".join(f"--config {name}={value}" for name, value in (topic.config or {}).items())
+                settings = " ".join(f"--config {name}={value}" for name, value in config.items())
                 forbidden.append(f"--topic {topic.topic} --partitions {topic.num_partitions} {settings}")
-            elif error.args[0].code() in _REFUSED_SETTINGS and FSYNC_SETTINGS.items() <= topic.config.items():
-                topic.config = {name: value for name, value in topic.config.items() if name not in FSYNC_SETTINGS}
+            elif error.args[0].code() in _REFUSED_SETTINGS and FSYNC_SETTINGS.items() <= config.items():
+                topic.config = {name: value for name, value in config.items() if name not in FSYNC_SETTINGS}
                 _create(admin, [topic], check, warn)
                 warn(f"warning: {topic.topic} lacks flush.messages=1, so a power cut may lose events: {error.args[0].str()}")
             elif error.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
