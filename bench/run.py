@@ -20,7 +20,7 @@ COMMANDS = {
     "first-minute": "bench.board.first_minute",
     "inbox": "bench.inbox.gaps",
     **{name: f"bench.board.{name}" for name in ("pages", "work", "size", "console", "gateway", "api", "pipeline")},
-    **{name: f"bench.broker.{name}" for name in ("tasks", "since", "image")},
+    **{name: f"bench.broker.{name}" for name in ("fsync", "tasks", "since", "image")},
 }
 
 

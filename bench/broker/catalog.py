@@ -14,7 +14,6 @@ from bench.broker import (
     consumer_groups,
     encoded_requests,
     failover,
-    flushing,
     large_requests,
     maintenance,
     offered_load,
@@ -161,10 +160,6 @@ def cold_readers(side: Side, number: int) -> Figures:
 
 def producers(side: Side, number: int) -> Figures:
     return parallel_producers.produce_at_once(side.warm(), f"producers-{number}", side.total_bytes)
-
-
-def flush(side: Side, number: int) -> Figures:
-    return flushing.flush_each_record(side.warm(), f"flush-{number}", side.options.seconds / 2)
 
 
 def many_partitions(side: Side, number: int) -> Figures:
@@ -401,7 +396,6 @@ MEASUREMENTS = {
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),
     "producers": Measurement(producers),
-    "flush": Measurement(flush, optional_in=1),
     "kafka-tools": Measurement(kafka_tools),
     "share-consumers": Measurement(share_groups),
     "memory": Measurement(memory, once),

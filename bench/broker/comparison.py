@@ -28,7 +28,7 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board bench",
         description="Compare with Apache Kafka 4.3.1. `./board bench all` measures every table of bench/RESULTS.md; "
-        "see also `./board bench PART`, with pages, work, size, console, tasks, since, image.",
+        "see also `./board bench PART`, with fsync, pages, work, size, console, tasks, since, image.",
     )
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
     parser.add_argument("--hosts", action="store_true", help="three brokers on separate hosts with 1 ms of delay; needs root")
@@ -71,13 +71,18 @@ def default_names(setup: table.Setup) -> list[str]:
     return [name for name, listed in MEASUREMENTS.items() if setup in listed.setups and setup != listed.optional_in]
 
 
+def require_kafka(option: str) -> None:
+    """Raise NotRun if Apache Kafka cannot be started. The message names the `option` that does without it."""
+    try:
+        libs()
+    except PeerMissing as missing:
+        raise NotRun(f"{missing}; {option} measures our side alone") from missing
+
+
 def measure(options: argparse.Namespace, names: Sequence[str], *, with_baselines: bool = True) -> Iterator[tuple[str, Outcomes]]:
     """Run these measurements in the catalog's order, and yield the outcomes of each. Raises NotRun without Java."""
     if not options.ours_only:
-        try:
-            libs()
-        except PeerMissing as missing:
-            raise NotRun(f"{missing}; ./board bench --ours-only measures our side alone") from missing
+        require_kafka("--ours-only")
     sides = [side for side in sides_of(options) if with_baselines or side.name in (OURS, THEIRS)]
     try:
         for name, measurement in MEASUREMENTS.items():

@@ -17,6 +17,7 @@ from bench.broker import measurements as measure
 from bench.broker import secure
 from bench.harness import network, record_loop
 from bench.harness.brokers import (
+    FSYNC,
     Broker,
     EarlierBroker,
     EarlierCluster,
@@ -29,7 +30,7 @@ from bench.harness.brokers import (
     client_settings,
 )
 from bench.harness.memory import drop_page_cache
-from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, RELEASE, THEIRS
+from bench.report.table import EARLIER, FLOOR, FSYNCING, HOSTS, OURS, RELEASE, THEIRS
 
 MEGABYTE = 1_000_000
 # The topic that warms up both sides. Cold readers later read it from the start.
@@ -41,8 +42,19 @@ REQUESTS_PER_MEGABYTE, SMALL_PRODUCERS = 10, 4
 SMALL_SHARE, SECURE_SHARE = 0.1, 0.4
 DELAY_MS = 1.0
 KINDS: dict[int | str, dict[str, Callable[..., Broker]]] = {
-    1: {OURS: OurBroker, THEIRS: KafkaBroker, FLOOR: FloorServer, RELEASE: partial(EarlierBroker, RELEASE)},
-    3: {OURS: OurCluster, THEIRS: KafkaCluster, EARLIER: partial(EarlierCluster, EARLIER)},
+    1: {
+        OURS: OurBroker,
+        THEIRS: KafkaBroker,
+        FSYNCING: partial(KafkaBroker, FSYNC),
+        FLOOR: FloorServer,
+        RELEASE: partial(EarlierBroker, RELEASE),
+    },
+    3: {
+        OURS: OurCluster,
+        THEIRS: KafkaCluster,
+        FSYNCING: partial(KafkaCluster, FSYNC),
+        EARLIER: partial(EarlierCluster, EARLIER),
+    },
     HOSTS: {name: partial(network.SeparateHosts, name, DELAY_MS) for name in (OURS, THEIRS)},
 }
 T = TypeVar("T")
@@ -53,6 +65,7 @@ class Side:
 
     def __init__(self, name: str, options: argparse.Namespace) -> None:
         self.name = name
+        self.is_kafka = name in (THEIRS, FSYNCING)
         self.options = options
         self.total_bytes: int = options.megabytes * MEGABYTE
         # Starts new brokers as a context manager.
@@ -72,7 +85,13 @@ class Side:
         return action() if self._network is None else network.run_in_network(self._network, action)
 
     def warm(self) -> Broker:
-        """Return running brokers that have already served load, after emptying the page cache."""
+        """Return `running()`, after emptying the page cache."""
+        broker = self.running()
+        drop_page_cache()
+        return broker
+
+    def running(self) -> Broker:
+        """Return running brokers that have already served load."""
         if self._running is None:
             self._running = broker = self.fresh()
             broker.__enter__()
@@ -81,12 +100,11 @@ class Side:
             if self.name != FLOOR:
                 # On loopback our side needs the whole topic too, for its cold readers.
                 has_cold_readers = self.name == OURS and self.options.setup != HOSTS
-                share = 1 if self.name == THEIRS or has_cold_readers else SMALL_SHARE
+                share = 1 if self.is_kafka or has_cold_readers else SMALL_SHARE
                 total = int(self.options.warm_up * MEGABYTE * share)
                 measure.produce(broker, LARGE_TOPIC, 1000, total)
                 measure.consume(broker, LARGE_TOPIC, total // 2000, 1000)
                 self._send_small_requests(broker)
-        drop_page_cache()
         return self._running
 
     def secured(self) -> SecuredCluster:
@@ -94,7 +112,7 @@ class Side:
         if self._running is None:
             self._running = broker = SecuredCluster(self.name, self.options.brokers).__enter__()
             record_loop.verify_form(broker)
-            secure.warm_up(broker, int(self.options.warm_up * MEGABYTE * (1 if self.name == THEIRS else SECURE_SHARE)))
+            secure.warm_up(broker, int(self.options.warm_up * MEGABYTE * (1 if self.is_kafka else SECURE_SHARE)))
             if self.options.brokers == 1:  # Three secured brokers are measured with large requests only.
                 self._send_small_requests(broker)
         assert isinstance(self._running, SecuredCluster)
@@ -115,7 +133,7 @@ class Side:
 
     def _send_small_requests(self, broker: Broker) -> None:
         """Produce records one to a request, while a consumer's fetches wait for them."""
-        share = 1 if self.name == THEIRS else SMALL_SHARE
+        share = 1 if self.is_kafka else SMALL_SHARE
         each = int(self.options.warm_up * REQUESTS_PER_MEGABYTE * self.options.brokers * share / SMALL_PRODUCERS)
         topic, one_by_one = "bench-small-requests", {"acks": "all", "linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1}
         measure.create_topic(broker, topic)

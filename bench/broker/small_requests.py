@@ -30,11 +30,9 @@ OFFSETS_PER_COMMIT = 10
 
 def many_partitions(broker: Broker, topic: str, seconds: float, *, idempotent: bool = False) -> Figures:
     """Measure writes that have a small batch for each partition of the topic. A write is one request to each leader."""
-    by_leader: dict[str, list[int]] = {}
-    for partition, address in sorted(leader_addresses(broker, topic).items()):
-        by_leader.setdefault(address, []).append(partition)
+    by_leader = partitions_by_leader(broker, topic, TOPIC_PARTITIONS)
     targets = list(by_leader.items()) * WIDE_PRODUCERS
-    senders = _producers(broker, topic, targets, _batch_of(RECORDS_PER_PARTITION), idempotent=idempotent)
+    senders = _producers(broker, topic, targets, batch_of(RECORDS_PER_PARTITION), idempotent=idempotent)
     cost = _cpu_seconds_per_request(broker, senders, seconds) * len(by_leader)
     request = "an idempotent request" if idempotent else "a request"
     return {f"CPU of {request} to {TOPIC_PARTITIONS} partitions, ms": cost * 1e3}
@@ -45,7 +43,7 @@ def small_producers(broker: Broker, topic: str, seconds: float, *, idempotent: b
     leaders = leader_addresses(broker, topic)
     partitions = [number % PARTITIONS for number in range(SMALL_PRODUCERS)]
     targets = [(leaders[partition], [partition]) for partition in partitions]
-    senders = _producers(broker, topic, targets, _batch_of(1), idempotent=idempotent)
+    senders = _producers(broker, topic, targets, batch_of(1), idempotent=idempotent)
     cost = _cpu_seconds_per_request(broker, senders, seconds)
     producers = "idempotent producers" if idempotent else "producers"
     return {f"CPU of a single record from {SMALL_PRODUCERS} {producers}, µs": cost * 1e6}
@@ -53,13 +51,34 @@ def small_producers(broker: Broker, topic: str, seconds: float, *, idempotent: b
 
 def offset_commits(broker: Broker, topic: str, seconds: float) -> Figures:
     """Measure several groups that each commit their offsets and wait for the response."""
-    groups = [f"committing-{number}" for number in range(GROUPS)]
-    with Connections(broker.bootstrap_servers, "bench") as connections:
-        coordinators = {group: connections.coordinator_node(group) for group in groups}
-    partitions = range(OFFSETS_PER_COMMIT)
-    senders = (CommitSender(f"{node.host}:{node.port}", group, topic, partitions) for group, node in coordinators.items())
+    senders = committers(broker, topic, GROUPS, range(OFFSETS_PER_COMMIT))
     cost = _cpu_seconds_per_request(broker, senders, seconds)
     return {f"CPU of a commit of {OFFSETS_PER_COMMIT} offsets, µs": cost * 1e6}
+
+
+def partitions_by_leader(broker: Broker, topic: str, count: int) -> dict[str, list[int]]:
+    """Group the first `count` partitions of a topic by the host:port of their leaders."""
+    by_leader: dict[str, list[int]] = {}
+    for partition, address in sorted(leader_addresses(broker, topic).items())[:count]:
+        by_leader.setdefault(address, []).append(partition)
+    return by_leader
+
+
+def committers(broker: Broker, topic: str, count: int, partitions: range) -> Iterator[Sender]:
+    """Yield a sender for each of `count` groups, which commits the offsets of these partitions."""
+    groups = [f"committing-{number}" for number in range(count)]
+    with Connections(broker.bootstrap_servers, "bench") as connections:
+        coordinators = {group: connections.coordinator_node(group) for group in groups}
+    for group, node in coordinators.items():
+        yield CommitSender(f"{node.host}:{node.port}", group, topic, partitions)
+
+
+def exchange(senders: list[Sender]) -> None:
+    """Send a request on every connection, and then wait for all responses."""
+    for sender in senders:
+        sender.send()
+    for sender in senders:
+        sender.receive()
 
 
 def _producers(
@@ -81,7 +100,7 @@ def _new_producer_id(connections: Connections) -> int:
     return response.producer_id
 
 
-def _batch_of(count: int) -> bytes:
+def batch_of(count: int) -> bytes:
     (batch,) = full_batches(events(count, key_count=count), "plain", now_ms())
     return batch.encoded
 
@@ -96,9 +115,6 @@ def _cpu_seconds_per_request(broker: Broker, new_senders: Iterable[Sender], seco
         cpu_before = cpu_seconds_without_jit(broker.pids)
         deadline = time.monotonic() + seconds
         while not requests or time.monotonic() < deadline:
-            for sender in senders:
-                sender.send()
-            for sender in senders:
-                sender.receive()
+            exchange(senders)
             requests += len(senders)
         return (cpu_seconds_without_jit(broker.pids) - cpu_before) / requests

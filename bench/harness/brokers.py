@@ -29,8 +29,9 @@ READY_TIMEOUT_SECONDS = 30.0
 STOP_TIMEOUT_SECONDS = 15.0
 # Settings of three brokers.
 REPLICATED = {"default.replication.factor": "3", "min.insync.replicas": "2"}
-# The benchmarks start our clusters as test brokers, which are stricter than others. This restores the shipped defaults.
-DEFAULTS = {STRICT_REQUESTS: "false"}
+FSYNC = {"log.flush.interval.messages": "1"}
+# The benchmarks start our clusters as test brokers, which are stricter and do not fsync. This restores the shipped defaults.
+DEFAULTS = {STRICT_REQUESTS: "false"} | FSYNC
 # The login of clients of secured brokers. It is not a super user, so the ACLs are checked.
 USER = "bench"
 SECURITY = Security("SASL_SSL", "SCRAM-SHA-512", users={USER: "all topic bench-*; read group bench"})

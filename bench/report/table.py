@@ -16,6 +16,8 @@ from rich.text import Text
 from bench.harness.requirements import NotRun
 
 OURS, THEIRS = "ours", "Apache Kafka"
+# Unlike our brokers, Kafka's do not fsync by default. This side has `log.flush.interval.messages=1`.
+FSYNCING = "Apache Kafka with fsync"
 # Baselines, which take part in the rounds of some measurements: a server that only answers, and the commit of version 0.2.0.
 FLOOR, EARLIER = "the floor", "7c3e7dc"
 # Another baseline: the commit of release 1.0.0, which by default does not check every record.
@@ -26,7 +28,8 @@ HOSTS, TASKS = "hosts", "tasks"
 HEADER = ("metric", OURS, THEIRS, "ratio", "bound", "verdict")
 BASELINE_HEADER = ("metric", OURS, "baseline", "ratio", "bound", "verdict")
 MISSED, FAILED, NOT_RUN = "MISSED", "FAILED", "not run"
-REASON_LENGTH = PRINTED_WIDTH = 160
+REASON_LENGTH = 160
+PRINTED_WIDTH = 200
 Figures = dict[str, float]
 Row = tuple[str, ...]
 Bounds = dict[str, tuple[str, float, bool]]
@@ -64,7 +67,6 @@ BOUNDS: dict[Setup, Bounds] = {
         "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
         "acknowledged p99, ms": ("aim", 1.0, False),
         "acknowledged p99 with 3 cold readers, ms": ("must", 1.2, False),
-        "flush.messages=1, 8 producers, records/s": ("aim", 3.0, True),
         "share group of 1 consumer, records/s": ("must", 1.0, True),
         "share group of 4 consumers, records/s": ("must", 1.0, True),
         "SASL_SSL, produce 1 kB, MB/s": ("must", 1.0, True),
@@ -85,7 +87,6 @@ BOUNDS: dict[Setup, Bounds] = {
         "produced to consumed p99, ms": ("must", 0.7, False),
         "produce 1 kB from 8 processes, MB/s": ("must", 1.5, True),
         "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
-        "flush.messages=1, 8 producers, records/s": ("aim", 3.0, True),
         # Both sides take the client's timeout of 60 s, which it checks once a second; hence the 2 % of tolerance.
         "leader stopped (SIGSTOP), s without acknowledgement": ("must", 1.02, False),
         "1,000 partitions created, s": ("must", 1.0, False),
@@ -223,7 +224,7 @@ def baseline_rows(by_setup: Mapping[Setup, Results]) -> list[Row]:
             for name, limit in BASELINES[baseline].items():
                 ours, theirs = sides[OURS].values(name), sides.get(baseline, Outcome()).values(name)
                 if ours and theirs:
-                    ratio, cell = _compare(ours, theirs, limit)
+                    ratio, cell = compare(ours, theirs, limit)
                     holds = limit is None or ratio <= limit
                     goal = ("", "") if limit is None else (f"must <= {limit:g} x", "holds" if holds else MISSED)
                     brokers = "one broker" if setup == 1 else "three brokers"
@@ -247,14 +248,14 @@ def _row(name: str, ours: Outcome, theirs: Outcome, setup: Setup) -> Row:
     left = spread(our_values, worst=name in WORST)
     if not their_values:
         return name, left, "failed" if theirs.failures else "-", "-", *verdict(name, shown, None, setup)
-    ratio, cell = _compare(our_values, their_values, BOUNDS[setup][name][1] if name in BOUNDS[setup] else None)
+    ratio, cell = compare(our_values, their_values, BOUNDS[setup][name][1] if name in BOUNDS[setup] else None)
     right = spread(their_values, worst=name in WORST)
     # An absolute bound needs no ratio, and one to a value near zero, such as the growth of memory, would mean nothing.
     has_ratio = name not in ABSOLUTE[setup] and name not in WITHOUT_RATIO
     return name, left, right, cell if has_ratio else "-", *verdict(name, shown, ratio, setup)
 
 
-def _compare(our_values: Sequence[float], their_values: Sequence[float], limit: float | None) -> tuple[float, str]:
+def compare(our_values: Sequence[float], their_values: Sequence[float], limit: float | None) -> tuple[float, str]:
     """Return the ratio of the printed medians, and its cell. That adds the quartiles of the rounds' ratios, to show the noise."""
     ratio = quotient(rounded(statistics.median(our_values)), rounded(statistics.median(their_values)))
     cell, of_rounds = printed_ratio(ratio, limit), ratios(our_values, their_values)
