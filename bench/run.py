@@ -18,6 +18,7 @@ guard_against_crash_at_exit()
 COMMANDS = {
     "all": "bench.whole_run",
     "first-minute": "bench.board.first_minute",
+    "slow-disk": "bench.board.shared_fsyncs",
     "inbox": "bench.inbox.gaps",
     **{name: f"bench.board.{name}" for name in ("pages", "work", "size", "console", "gateway", "api", "pipeline")},
     **{name: f"bench.broker.{name}" for name in ("fsync", "tasks", "since", "image")},

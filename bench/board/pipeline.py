@@ -182,7 +182,7 @@ def peers(side: LoadedBoard) -> Figures:
 
 
 @contextmanager
-def _running(checkout: Path, database: str) -> Iterator[LoadedBoard]:
+def running(checkout: Path, database: str) -> Iterator[LoadedBoard]:
     python = _python_of(checkout)
     _compile_bytecode(python, checkout)
     if database == "postgresql":
@@ -234,7 +234,7 @@ def _with_ratios(before: Figures, now: Figures) -> Figures:
 
 def _measure_on(database: str, options: argparse.Namespace) -> Iterator[Figures]:
     rounds = range(options.rounds)
-    with _running(earlier_checkout(RELEASE), database) as earlier, _running(document.ROOT, database) as present:
+    with running(earlier_checkout(RELEASE), database) as earlier, running(document.ROOT, database) as present:
         compare = partial(_compare, earlier, present)
         for side in (earlier, present):
             saturation(side, WARM_UP_WRITES)

@@ -1,8 +1,8 @@
 """`./board bench tasks`: compares Celery on our broker with Celery on Valkey, in alternating rounds. Takes two minutes.
 
-Each side has one server, which writes to its log without fsync of each write, and two prefork workers of two processes that
-acknowledge late and prefetch 64 tasks each. A dead worker's task is measured on our side alone: with Valkey it waits for the
-visibility timeout, an hour by default.
+Each side has one server, and two prefork workers of two processes that acknowledge late and prefetch 64 tasks each. Our broker
+fsyncs before it confirms a task, and Valkey once a second. A dead worker's task is measured on our side alone: with Valkey it
+waits for the visibility timeout, an hour by default.
 """
 
 import argparse
@@ -14,6 +14,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from itertools import count
 from pathlib import Path
@@ -72,24 +73,37 @@ class Side:
         path.touch()
         return path
 
-    def _send(self, journal: Path, seconds: float = 0, queue: str = "celery") -> None:
-        self._app.send_task("note", (str(journal), time.monotonic(), seconds), queue=queue, ignore_result=True)
+    def _send(self, journal: Path, seconds: float = 0, **options: object) -> None:
+        self._app.send_task("note", (str(journal), time.monotonic(), seconds), ignore_result=True, **options)
+
+    def send_from_threads(self, tasks: int, threads: int, **options: object) -> Path:
+        """Send empty tasks with these options of `apply_async`, and return their journal."""
+        journal = self._journal()
+        with ThreadPoolExecutor(threads) as pool:
+            list(pool.map(lambda _: self._send(journal, **options), range(tasks)))
+        return journal
+
+    def drain(self, journal: Path, tasks: int) -> list[TaskStart]:
+        """Switch the workers to the queue "backlog" until they have begun its tasks."""
+        control = self._app.control
+        control.cancel_consumer("celery", reply=True, limit=WORKERS, timeout=30)
+        control.add_consumer("backlog")
+        begun = starts(journal, tasks)
+        control.cancel_consumer("backlog", reply=True, limit=WORKERS, timeout=30)
+        control.add_consumer("celery", reply=True, limit=WORKERS, timeout=30)
+        return begun
 
     def backlog(self) -> dict[str, float]:
         """Measure throughput: fill a queue with empty tasks, then switch the workers to that queue."""
-        journal, control = self._journal(), self._app.control
+        journal = self._journal()
         began = time.monotonic()
         for _ in range(BACKLOG):
             self._send(journal, queue="backlog")
         sending_s = time.monotonic() - began
-        control.cancel_consumer("celery", reply=True, limit=WORKERS, timeout=30)
         mains = [worker.pid for worker in self._workers]
         server_s, mains_s = cpu_seconds([self._server_pid]), cpu_seconds(mains)
-        control.add_consumer("backlog")
-        times = sorted(start.began_at for start in starts(journal, BACKLOG))
+        times = sorted(start.began_at for start in self.drain(journal, BACKLOG))
         server_s, mains_s = cpu_seconds([self._server_pid]) - server_s, cpu_seconds(mains) - mains_s
-        control.cancel_consumer("backlog", reply=True, limit=WORKERS, timeout=30)
-        control.add_consumer("celery", reply=True, limit=WORKERS, timeout=30)
         return {
             TASK_RATE: (len(times) - 1) / (times[-1] - times[0]),
             "CPU of the server per task, ms": server_s * 1000 / BACKLOG,
@@ -137,18 +151,22 @@ def kill(process: subprocess.Popen[bytes]) -> None:
 
 
 @contextmanager
-def both_sides() -> Iterator[tuple[Side, Side]]:
+def our_side() -> Iterator[tuple[BrokerProcess, Side]]:
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-tasks-")))
         broker = stack.enter_context(BrokerProcess(DEFAULTS))
+        yield broker, Side(f"tinykraft://{broker.bootstrap_servers}", broker.pid, directory, stack)
+
+
+@contextmanager
+def both_sides() -> Iterator[tuple[Side, Side]]:
+    with our_side() as (_, ours), ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-tasks-")))
         (port,) = free_ports(1)
         command = [str(get_binary_path()), "--bind", "127.0.0.1", "--port", str(port), "--appendonly", "yes", "--save", ""]
         valkey = subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL, start_new_session=True)
         stack.callback(kill, valkey)
-        yield (
-            Side(f"tinykraft://{broker.bootstrap_servers}", broker.pid, directory, stack),
-            Side(f"redis://127.0.0.1:{port}", valkey.pid, directory, stack),
-        )
+        yield ours, Side(f"redis://127.0.0.1:{port}", valkey.pid, directory, stack)
 
 
 def arguments(argv: list[str]) -> argparse.Namespace:

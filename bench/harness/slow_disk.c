@@ -49,3 +49,14 @@ int fsync(int descriptor) { NEXT(fsync); before_sync(descriptor); return next(de
 int fdatasync(int descriptor) { NEXT(fdatasync); before_sync(descriptor); return next(descriptor); }
 int syncfs(int descriptor) { NEXT(syncfs); before_sync(descriptor); return next(descriptor); }
 int msync(void *start, size_t length, int flags) { NEXT(msync); before_sync(-1); return next(start, length, flags); }
+
+/* A board gives its processes only the variables of an allow list, so every new program gets this library again here. */
+int execve(const char *path, char *const arguments[], char *const variables[]) {
+    NEXT(execve);
+    size_t count = 0;
+    while (variables[count]) count++;
+    char *with_library[count + 2];
+    with_library[0] = "LD_PRELOAD=" LIBRARY_FILE;
+    for (size_t index = 0; index <= count; index++) with_library[index + 1] = variables[index];
+    return next(path, arguments, with_library);
+}

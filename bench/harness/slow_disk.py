@@ -8,7 +8,7 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -17,6 +17,7 @@ from unittest.mock import patch
 from bench.harness.requirements import NotRun
 
 SOURCE = Path(__file__).with_suffix(".c")
+LIBRARY = "slow_disk.so"
 # The control file is an array of these two 64-bit integers.
 DELAY_NS, LISTS_CALLS = 0, 1
 CONTROL_BYTES = 16
@@ -36,6 +37,11 @@ class SlowDisk:
         with control_file.open("r+b") as opened:
             self._control = memoryview(mmap.mmap(opened.fileno(), 0)).cast("q")
         self._calls_file = calls_file
+
+    def verify_preloaded(self, pids: Iterable[int]) -> None:
+        """Raise RuntimeError unless these processes have the library. Without it they would seem never to fsync."""
+        if missing := [pid for pid in pids if LIBRARY not in Path(f"/proc/{pid}/maps").read_text("utf-8")]:
+            raise RuntimeError(f"the processes {missing} have not loaded {LIBRARY}")
 
     @contextmanager
     def delayed(self, milliseconds: float) -> Iterator[None]:
@@ -66,9 +72,9 @@ def slow_disk() -> Iterator[SlowDisk]:
     if shutil.which("cc") is None:
         raise NotRun("a C compiler (cc) is not installed")
     with tempfile.TemporaryDirectory(prefix="board-bench-disk-") as directory:
-        library, control_file, calls_file = (Path(directory, name) for name in ("slow_disk.so", "control", "calls"))
+        library, control_file, calls_file = (Path(directory, name) for name in (LIBRARY, "control", "calls"))
         control_file.write_bytes(bytes(CONTROL_BYTES))
-        names = (f'-DCONTROL_FILE="{control_file}"', f'-DCALLS_FILE="{calls_file}"')
+        names = (f'-DLIBRARY_FILE="{library}"', f'-DCONTROL_FILE="{control_file}"', f'-DCALLS_FILE="{calls_file}"')
         subprocess.run(["cc", "-O2", "-shared", "-fPIC", *names, "-o", library, SOURCE], check=True)
         with patch.dict(os.environ, LD_PRELOAD=str(library)):
             yield SlowDisk(control_file, calls_file)
