@@ -33,6 +33,20 @@ def sent(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
     return found
 
 
+def test_a_backlog_of_80_tasks_waits_for_10_fsyncs_of_the_broker(monkeypatch: pytest.MonkeyPatch) -> None:
+    # This broker fsyncs once eight tasks wait, and confirms them together.
+    fsync = Mock()
+    broker = threading.Barrier(8, action=fsync, timeout=30)
+    task_ids: list[str] = []
+    monkeypatch.setattr(jobs, "send", lambda _name, _arguments, task_id: (broker.wait(), task_ids.append(task_id)))
+    with transaction.atomic():
+        enqueued = [str(tasks.enqueue("mail", number)) for number in range(80)]
+    relay = Relay(FakeBroker().make_producer)
+    assert (relay.drain_once(60), relay.drain_once(60)) == (80, 0)
+    assert (fsync.call_count, sorted(task_ids)) == (10, sorted(enqueued))
+    assert not OutboxEvent.objects.filter(sent_at=None).exists()
+
+
 def test_only_a_committed_task_is_sent(sent: list[tuple[Any, ...]]) -> None:
     broker = FakeBroker()
     with pytest.raises(TransactionManagementError, match="in the transaction"):

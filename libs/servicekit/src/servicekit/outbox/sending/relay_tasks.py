@@ -1,7 +1,7 @@
 """Decides when a relay (the loop that sends an outbox to Kafka) starts the outbox's Celery tasks, and when it marks them as sent.
 
-Tasks and events must not delay each other. So a background thread hands the tasks to Celery (`task_sender`), and this module,
-which runs in the relay's thread, waits for it only briefly. An empty `Delivery` here only collects the outcomes of tasks.
+Tasks and events must not delay each other. So background threads hand the tasks to Celery (`task_sender`), and this module,
+which runs in the relay's thread, waits for them only briefly. An empty `Delivery` here only collects the outcomes of tasks.
 """
 
 import logging
