@@ -28,7 +28,7 @@ from bench.report.table import Figures
 NEVER = str(2**63 - 1)  # Kafka's default of `flush.messages`.
 BROKERS, DATABASES, VALKEY = "each broker", "the databases", "Valkey"
 SPEED, FSYNCS = "speed, x that without the brokers' fsync", "fsyncs per event in {}"
-SPEED_MIN, FSYNCS_MAX = 0.9, 0.5
+SPEED_MIN = 0.9
 COUNTDOWN_SECONDS = 3
 # A load prepares itself, and does its work within the context manager that it is given. It returns its number of events.
 Measured = Callable[[], AbstractContextManager[None]]
@@ -108,6 +108,8 @@ def countdowns(side: tasks.Side, measured: Measured, count: int) -> int:
 BOARD_LOADS = {"writes": writes, "hot-post": hot_post, "catch-up": catch_up, "seed": seed}
 CELERY_LOADS = {"celery-send": sending, "celery-drain": draining, "celery-countdown": countdowns}
 LOADS = [*BOARD_LOADS, *CELERY_LOADS]
+# On average at least two events share a broker's fsync. A task with a countdown is stored twice: while it waits, and when due.
+FSYNCS_MAX = dict.fromkeys(LOADS, 0.5) | {"celery-countdown": 1.0}
 
 
 @dataclass(frozen=True)
@@ -197,7 +199,7 @@ def bounds(options: argparse.Namespace) -> dict[str, float]:
     """Return the goals. On a fast disk an fsync ends before the next event comes, so only slow ones have to be shared."""
     speeds = {_name("writes", delay_ms, SPEED): AtLeast(SPEED_MIN) for delay_ms in options.fsync_ms}
     slow = itertools.product(LOADS, filter(None, options.fsync_ms))
-    return speeds | {_name(load, delay_ms, FSYNCS.format(BROKERS)): FSYNCS_MAX for load, delay_ms in slow}
+    return speeds | {_name(load, delay_ms, FSYNCS.format(BROKERS)): FSYNCS_MAX[load] for load, delay_ms in slow}
 
 
 def arguments(argv: list[str]) -> argparse.Namespace:
