@@ -14,9 +14,9 @@ from board_cli.terminal import Terminal
 from soak_results import GitError, commits_since, version_of
 
 from bench.board import api, console, first_minute, pages, pipeline, size, small_server, standalone, upkeep, work, work_commands
-from bench.broker import comparison, image, tasks
+from bench.broker import comparison, fsync, image, tasks
 from bench.inbox import gaps
-from bench.report import board_table, document, published, table
+from bench.report import board_table, document, fsync_table, published, table
 from bench.report.raw_results import RawResults, Result
 from bench.report.table import OURS, Figures, Outcome, Outcomes, Results, Row
 
@@ -24,10 +24,11 @@ DIRECTORY = document.ROOT / "dist" / "bench"
 SETUPS = {"one": (1, []), "three": (3, ["--brokers", "3"]), "hosts": (table.HOSTS, ["--hosts", "--megabytes", "200"])}
 # The options of the published results, where they differ from a command's defaults. No row needs the starts of `pages`.
 # On slow cores, the JIT compilers of three Kafka brokers need more than the default five minutes.
-OPTIONS = {comparison: "--rounds 3 --seconds 4 --jit-seconds 900", pages: "--starts 0"}
+OPTIONS = {comparison: "--rounds 3 --seconds 4 --jit-seconds 900", fsync: "--jit-seconds 60", pages: "--starts 0"}
 # The options of `--trial`, for each command that has sizes.
 TRIAL = {
     comparison: "--rounds 1 --kills 1 --megabytes 20 --seconds 2 --warm-up 250 --jit-seconds 0",
+    fsync: "--rounds 1 --megabytes 20 --seconds 0.2 --warm-up 20 --jit-seconds 0",
     pages: "--rounds 1 --starts 1 --posts 100 200",
     console: "--rounds 1 --seconds 1 --kills 1",
     api: "--rounds 1 --seconds 1 --posts 100",
@@ -60,7 +61,7 @@ def tables(*, is_trial: bool = False) -> dict[str, Table]:
     chosen = TRIAL if is_trial else OPTIONS
     words = {module: chosen.get(module, "").split() for module in TRIAL}
     of_pages, of_console, of_size, of_tasks = (module.arguments(words[module]) for module in (pages, console, size, tasks))
-    found = {}
+    found = {"fsync": _of_fsync(fsync.arguments(words[fsync]))}
     for name, (setup, flags) in SETUPS.items():
         options = comparison.arguments([*flags, *words[comparison]])
         measure, rows = partial(comparison.measure, options, with_baselines=False), partial(table.rows, setup=setup)
@@ -83,6 +84,11 @@ def tables(*, is_trial: bool = False) -> dict[str, Table]:
         "upkeep": _of_board(upkeep.TITLE, lambda: [upkeep.measure(of_pages.posts)], upkeep.BOUNDS),
         "size": _of_board(size.TITLE, lambda: [size.measure_new_board(of_size)], size.BOUNDS),
     }
+
+
+def _of_fsync(options: argparse.Namespace) -> Table:
+    measure, settings = partial(fsync.measure, options), comparison.settings(options)
+    return Table(fsync_table.TITLE, [*fsync_table.SETUPS], measure, fsync_table.HEADER, fsync_table.rows, settings)
 
 
 def _of_pipeline(words: list[str]) -> Table:

@@ -31,7 +31,7 @@ from bench.broker.sides import LARGE_TOPIC, Side
 from bench.harness import network, record_loop
 from bench.harness.brokers import Broker, CustomCluster, InterpretedBroker, OurBroker, SecuredCluster, installed_wheel
 from bench.harness.memory import drop_page_cache, resident_free_memory
-from bench.report.table import EARLIER, FLOOR, HOSTS, OURS, RELEASE, SHAPES, THEIRS, Figures, Setup
+from bench.report.table import FLOOR, HOSTS, OURS, RELEASE, SHAPES, THEIRS, Figures, Setup
 
 # Kafka has no lower bound. With much less, a pause of the disk or the garbage collector would fence a healthy broker.
 SHORT_SESSION = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "200"}
@@ -392,7 +392,7 @@ MEASUREMENTS = {
     "checked-records": Measurement(checked_records, optional_in=3),
     "without-compiler": Measurement(without_compiler, setups=(1,)),
     "compaction": Measurement(compact, setups=(1,)),
-    "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, EARLIER, RELEASE)),
+    "single-records": Measurement(single_records, setups=(1, 3, HOSTS), baselines=(FLOOR, RELEASE)),
     "offered-load": Measurement(load),
     "cold-readers": Measurement(cold_readers),
     "producers": Measurement(producers),

@@ -28,7 +28,7 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board bench",
         description="Compare with Apache Kafka 4.3.1. `./board bench all` measures every table of bench/RESULTS.md; "
-        "see also `./board bench PART`, with fsync, pages, work, size, console, tasks, since, image.",
+        "see also `./board bench PART`, with fsync, slow-disk, pages, work, size, console, tasks, since, image.",
     )
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
     parser.add_argument("--hosts", action="store_true", help="three brokers on separate hosts with 1 ms of delay; needs root")

@@ -6,6 +6,7 @@ The brokers of all sides keep running, and each part measures them in alternatin
 import argparse
 import itertools
 import os
+import statistics
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -166,6 +167,13 @@ def _measure_part(name: str, sides: list[Side], disk: SlowDisk | None, outcomes:
                 side.end()
 
 
+def _compiling_left(outcomes: Outcomes) -> str:
+    """Describe how warm the Kafkas were, by the part in which a JIT compiler was busiest."""
+    names = [fsync_table.JIT_SHARE.format(part) for part in PARTS]
+    share = max(statistics.median(outcomes[side].values(name)) for side in (THEIRS, FSYNCING) for name in names)
+    return f"after which compiling took up to {share:.0f} % of Kafka's CPU time"
+
+
 def main(argv: list[str]) -> int:
     options = arguments(argv)
     results = dict(measure(options, [setup for setup, brokers in fsync_table.SETUPS.items() if brokers in options.brokers]))
@@ -174,5 +182,6 @@ def main(argv: list[str]) -> int:
     table.show(fsync_table.HEADER, rows)
     is_complete = set(options.only) == set(PARTS) and set(options.sides) == set(SIDES) and 0 in options.fsync_ms
     if is_complete and not options.no_write and (measured := table.succeeded(results)):
-        document.Manual().update_rows(fsync_table.TITLE, fsync_table.rows(measured), {f"`{setup}`": run for setup in measured})
+        runs = {f"`{setup}`": f"{run}, {_compiling_left(outcomes)}" for setup, outcomes in measured.items()}
+        document.Manual().update_rows(fsync_table.TITLE, fsync_table.rows(measured), runs)
     return int(any(row[-1] in {table.MISSED, table.FAILED} for row in rows))

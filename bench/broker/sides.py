@@ -20,7 +20,6 @@ from bench.harness.brokers import (
     FSYNC,
     Broker,
     EarlierBroker,
-    EarlierCluster,
     FloorServer,
     KafkaBroker,
     KafkaCluster,
@@ -30,7 +29,7 @@ from bench.harness.brokers import (
     client_settings,
 )
 from bench.harness.memory import drop_page_cache
-from bench.report.table import EARLIER, FLOOR, FSYNCING, HOSTS, OURS, RELEASE, THEIRS
+from bench.report.table import FLOOR, FSYNCING, HOSTS, OURS, RELEASE, THEIRS
 
 MEGABYTE = 1_000_000
 # The topic that warms up both sides. Cold readers later read it from the start.
@@ -53,7 +52,6 @@ KINDS: dict[int | str, dict[str, Callable[..., Broker]]] = {
         OURS: OurCluster,
         THEIRS: KafkaCluster,
         FSYNCING: partial(KafkaCluster, FSYNC),
-        EARLIER: partial(EarlierCluster, EARLIER),
     },
     HOSTS: {name: partial(network.SeparateHosts, name, DELAY_MS) for name in (OURS, THEIRS)},
 }

@@ -30,7 +30,7 @@ from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
 from bench.broker.measurements import single_records
-from bench.harness.brokers import EarlierCluster, OurCluster
+from bench.harness.brokers import FSYNC, EarlierCluster, OurCluster
 from bench.harness.usage import cpu_seconds
 from bench.report.table import MISSED, ratios, spread
 
@@ -107,7 +107,7 @@ def broker_of(tree: Path) -> Iterator[ProfiledBroker]:
     (port,) = free_ports(1)
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(str(tree / source) for source in SOURCES)}
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, Path(directory, "log").open("w") as log:
-        settings = test_settings(Path(directory, "data"), port, {"log.retention.ms": "-1"})
+        settings = test_settings(Path(directory, "data"), port, {"log.retention.ms": "-1"} | FSYNC)
         del settings[STRICT_REQUESTS]  # Compare the defaults.
         options = [word for name, value in settings.items() for word in ("--override", f"{name}={value}")]
         command = [sys.executable, "-c", COUNTING_BROKER, str(tree), *options]

@@ -121,11 +121,11 @@ class InterpretedBroker(OurBroker):
 
 
 class EarlierBroker(OurBroker):
-    """Our broker as it was at a commit, with the defaults of that time. Raises CalledProcessError if git has no broker there."""
+    """Our broker as it was at a commit, with its defaults and fsync. Raises CalledProcessError if git has no broker there."""
 
     def __init__(self, commit: str) -> None:
         root = _unpacked(commit)
-        super().__init__()
+        super().__init__(overrides=FSYNC)
         self.name = commit
         self.environment["PYTHONPATH"] = os.pathsep.join(str(root / source) for source in SOURCES)
 

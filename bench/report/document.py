@@ -121,13 +121,14 @@ def _line(row: Row) -> str:
 
 
 def _page_row(printed: Row) -> Row:
-    """Shorten a printed row: merge its bound and verdict into a goal, and keep one spread, that of the ratio if it has one."""
+    """Shorten a printed row: merge its bound and verdict into a goal, and keep the spread of the ratios, or else of our value."""
     name, *values, bound, verdict = printed
     if len(values) == 2:  # A board benchmark has the spread in a column of its own.
         values = [values[0] if values[1] == "-" else f"{values[0]} ({values[1]})"]
     else:
-        kept = 2 if "(" in values[2] else 0
-        values = [value if column == kept else re.sub(r" \(.*?\)", "", value) for column, value in enumerate(values)]
-    goal = re.sub(r"^must (be )?", "", re.sub(r"(?<=\d) x$", "×", bound)).replace("<= ", "≤").replace(">= ", "≥")
+        ratios = range(len(values) // 2 + 1, len(values))  # Our value is followed by each peer's, and then by each ratio.
+        kept = ratios if "(" in values[ratios[0]] else [0]
+        values = [value if column in kept else re.sub(r" \(.*?\)", "", value) for column, value in enumerate(values)]
+    goal = re.sub(r"^must (be )?", "", re.sub(r"(?<=\d) x\b", "×", bound)).replace("<= ", "≤").replace(">= ", "≥")
     mark = "" if verdict in ("", "holds") else f" **{verdict.lower()}**"
     return [name, *values, goal + mark]

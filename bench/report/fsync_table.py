@@ -10,16 +10,17 @@ HEADER = ("metric", OURS, "Kafka", "Kafka with fsync", "ratio to Kafka", "ratio 
 # The number of brokers in each part of the table, and how the names of its rows begin.
 SETUPS = {"three": 3, "one": 1}
 PREFIXES = {"three": "three brokers", "one": "one broker"}
-PRODUCE, CONSUME = "produce 1 kB, MB/s", "consume 1 kB, MB/s"
+PRODUCE, CONSUME = RATES = "produce 1 kB, MB/s", "consume 1 kB, MB/s"
 RECORD_P50, RECORD_P99 = "one record, p50, ms", "one record, p99, ms"
 SPREAD = {count: f"a write to {count} partitions, ms" for count in (50, 200)}
 COMMIT, COMMITS = "an offset commit, ms", "20 offset commits at once, ms"
 TRANSACTION = "a transaction, ms"
 JIT_SHARE = "JIT compiler during `{}`, % of CPU time"
-# The limits of the ratios to Kafka without and with fsync. Those of PRODUCE are lower limits, and the others upper ones.
-GOALS: dict[str, dict[str, tuple[float | None, float]]] = {
+# The limits of the ratios to Kafka without and with fsync. Those of RATES are lower limits, and the others upper ones.
+GOALS: dict[str, dict[str, tuple[float | None, float | None]]] = {
     "three": {
         PRODUCE: (1.4, 2.5),
+        CONSUME: (1.0, None),
         RECORD_P50: (1.3, 0.9),
         **dict.fromkeys(SPREAD.values(), (None, 0.7)),
         **dict.fromkeys((COMMIT, COMMITS), (None, 1.0)),
@@ -27,6 +28,7 @@ GOALS: dict[str, dict[str, tuple[float | None, float]]] = {
     },
     "one": {
         PRODUCE: (0.7, 2.0),
+        CONSUME: (1.0, None),
         RECORD_P50: (None, 1.5),
         **dict.fromkeys(SPREAD.values(), (None, 0.6)),
         **dict.fromkeys((COMMIT, COMMITS), (None, 1.7)),
@@ -65,8 +67,8 @@ def _row(setup: str, figure: str, outcomes: Outcomes) -> Row:
         if ratio is None or limit is None:
             bounds.append("none")
         else:
-            bounds.append(f"{'>=' if figure == PRODUCE else '<='} {limit:g} x")
-            verdicts.append(ratio >= limit if figure == PRODUCE else ratio <= limit)
+            bounds.append(f"{'>=' if figure in RATES else '<='} {limit:g} x")
+            verdicts.append(ratio >= limit if figure in RATES else ratio <= limit)
     values = [table.spread(found) if found else "-" for found in (ours, *kafkas)]
     goal = ("; ".join(bounds), "holds" if all(verdicts) else MISSED) if verdicts else ("", "")
     return row_name(setup, figure), *values, *ratios, *goal

@@ -3,22 +3,25 @@
 import re
 from collections.abc import Mapping, Sequence
 
+from bench.report.fsync_table import COMMIT, CONSUME, PRODUCE, RECORD_P50, SPREAD, TRANSACTION, row_name
 from bench.report.table import number
 
 READMES = ("README.md", "README.ko.md")
 KILLED = ("leader killed, s without acknowledgement", "leader killed that is the controller, s without acknowledgement")
 WITHOUT_COMPILER = "without a compiler, produce 100 B events, plain, MB/s"
-MANY_PARTITIONS = "CPU of a request to 200 partitions, ms"
+THREE_BESIDE_BOTH = (PRODUCE, CONSUME, RECORD_P50, SPREAD[200], COMMIT, TRANSACTION)
 # For each row of a README's table, a full table and its rows there. The largest of their values, or worst cases, is shown.
+# Only the table "Fsync" has values of Kafka with fsync, so the other rows leave that cell empty.
 ROWS = (
     ("Three brokers", ("start to first acknowledged record, s",)),
     ("Three brokers", KILLED),
     ("Three brokers", ("leader stopped (SIGSTOP), s without acknowledgement",)),
     ("Three brokers", ("memory idle, MB",)),
-    ("Three brokers", ("produce 1 kB, MB/s",)),
-    ("Three brokers", ("consume 1 kB, MB/s",)),
-    ("One broker", (MANY_PARTITIONS,)),
+    *(("Fsync", (row_name("three", name),)) for name in THREE_BESIDE_BOTH),
+    ("Fsync", (row_name("one", PRODUCE),)),
+    ("Fsync", (row_name("one", RECORD_P50),)),
     ("One broker", (WITHOUT_COMPILER,)),
+    ("Fsync", (row_name("one", SPREAD[200]),)),
 )
 # The table and the row of each number in the rest of that section. Both languages have them in this order.
 PARAGRAPH = (

@@ -5,23 +5,20 @@ without any rows takes all those of its first run.
 """
 
 PARTS = {
+    "Fsync": ("three", "one"),
     "One broker": (
         "small-producers",
         "offset-commits",
         "many-partitions",
-        "throughput",
         "checked-records",
         "without-compiler",
         "compaction",
-        "single-records",
         "producers",
         "secure",
     ),
     "Three brokers": (
         "start",
-        "throughput",
         "small-records",
-        "single-records",
         "move",
         "create-partitions",
         "kill",

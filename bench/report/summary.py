@@ -6,7 +6,8 @@ The page says in plain words how we compare with each peer. It repeats no measur
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from bench.report.headlines import KILLED, MANY_PARTITIONS, WITHOUT_COMPILER, Tables, figure
+from bench.report import fsync_table
+from bench.report.headlines import KILLED, WITHOUT_COMPILER, Tables, figure
 from bench.report.table import number, quotient, rounded
 
 HIGHER, LOWER = "higher", "lower"
@@ -27,20 +28,32 @@ class Line:
     metrics: Sequence[str]
     # The row that has the peer's value, if the full table has no column for the peer.
     peer_metric: str | None = None
+    # Otherwise, the column of each peer.
+    peer_columns: Sequence[int] = (2,)
 
 
 def _lines(table: str, *lines: tuple[str, ...]) -> list[Line]:
     return [Line(label, better, table, metrics) for label, better, *metrics in lines]
 
 
+FSYNC = [
+    Line(f"{prefix.capitalize()}: {label}", better, fsync_table.TITLE, [fsync_table.row_name(setup, name)], peer_columns=(2, 3))
+    for setup, prefix in fsync_table.PREFIXES.items()
+    for label, better, name in (
+        ("writing 1 kB records", HIGHER, fsync_table.PRODUCE),
+        ("reading them", HIGHER, fsync_table.CONSUME),
+        ("time to write a single record", LOWER, fsync_table.RECORD_P50),
+        *((f"time to write to {count} partitions", LOWER, name) for count, name in fsync_table.SPREAD.items()),
+        ("time to commit offsets", LOWER, fsync_table.COMMIT),
+        ("time for 20 groups to commit at once", LOWER, fsync_table.COMMITS),
+        ("time of a transaction", LOWER, fsync_table.TRANSACTION),
+    )
+]
 THREE_BROKERS = _lines(
     "Three brokers",
     ("Time from the start until the first record is acknowledged", LOWER, "start to first acknowledged record, s"),
     ("Memory of one idle broker", LOWER, "memory idle, MB"),
-    ("Writing 1 kB records", HIGHER, "produce 1 kB, MB/s"),
     ("Writing 100-byte records", HIGHER, "produce 100 B, MB/s"),
-    ("Time to write a single record", LOWER, "acknowledged p50, ms"),
-    ("Reading 1 kB records", HIGHER, "consume 1 kB, MB/s"),
     ("Pause in writes after `kill -9` of a leader, worst case", LOWER, *KILLED),
     ("Pause in writes when a leader hangs", LOWER, "leader stopped (SIGSTOP), s without acknowledgement"),
     ("Time to move 2 GB to other brokers", LOWER, "2 GB moved, s"),
@@ -49,7 +62,6 @@ THREE_BROKERS = _lines(
 )
 ONE_BROKER = _lines(
     "One broker",
-    ("Writing 1 kB records", HIGHER, "produce 1 kB, MB/s"),
     ("Writing 1 kB records over TLS", HIGHER, "SASL_SSL, produce 1 kB, MB/s"),
     ("Writing events", HIGHER, "produce 100 B events, plain, MB/s"),
     ("Writing events with lz4", HIGHER, "produce 100 B events, lz4, MB/s"),
@@ -59,10 +71,9 @@ ONE_BROKER = _lines(
     ("CPU time to write events with lz4", LOWER, "produce 100 B events, lz4, CPU-s per GB"),
     ("CPU time to write events with zstd", LOWER, "produce 100 B events, zstd, CPU-s per GB"),
     ("CPU time to compact events", LOWER, "compaction, plain, CPU-s per GB"),
-    ("CPU time of one write to 200 partitions", LOWER, MANY_PARTITIONS),
+    ("CPU time of one write to 200 partitions", LOWER, "CPU of a request to 200 partitions, ms"),
     ("CPU time per record from 200 small producers", LOWER, "CPU of a single record from 200 producers, µs"),
     ("CPU time to commit 10 offsets", LOWER, "CPU of a commit of 10 offsets, µs"),
-    ("Time to write a single record", LOWER, "acknowledged p50, ms"),
     ("Time to write while 8 producers overload it, p99", LOWER, "acknowledged p99 to 8 processes, ms"),
 )
 CELERY = _lines(
@@ -89,6 +100,7 @@ CATCHING_UP = [
 ]
 # The rows under each heading of the page.
 SECTIONS = {
+    "Fsync": FSYNC,
     "Three brokers": THREE_BROKERS,
     "One broker": ONE_BROKER,
     "Celery": CELERY,
@@ -97,21 +109,27 @@ SECTIONS = {
     "A post's page": PAGES,
 }
 HEADER = "| what is measured | better | ratio | we are |\n|---|---|---:|---|\n"
+FSYNC_HEADER = "| what is measured | better | to Kafka | we are | to Kafka with fsync | we are |\n|---|---|---:|---|---:|---|\n"
 
 
 def markdown(title: str, tables: Tables) -> str:
     """Return the table for the heading `title`. A value that the full tables lack is shown as not measured."""
-    return HEADER + "".join(f"| {' | '.join(_row(line, tables))} |\n" for line in SECTIONS[title])
+    header = FSYNC_HEADER if title == "Fsync" else HEADER
+    return header + "".join(f"| {' | '.join(_row(line, tables))} |\n" for line in SECTIONS[title])
 
 
 def _row(line: Line, tables: Tables) -> list[str]:
     rows = tables.get(line.table, ())
     ours = figure(rows, line.metrics, 1)
-    theirs = figure(rows, [line.peer_metric], 1) if line.peer_metric else figure(rows, line.metrics, 2)
-    if ours is None or theirs is None:
-        return [line.label, line.better, "-", NOT_MEASURED]
-    ratio = rounded(quotient(ours, theirs))
-    return [line.label, line.better, ratio, _standing(number(ratio), line.better)]
+    cells = [line.label, line.better]
+    for column in line.peer_columns:
+        theirs = figure(rows, [line.peer_metric], 1) if line.peer_metric else figure(rows, line.metrics, column)
+        if ours is None or theirs is None:
+            cells += ["-", NOT_MEASURED]
+        else:
+            ratio = rounded(quotient(ours, theirs))
+            cells += [ratio, _standing(number(ratio), line.better)]
+    return cells
 
 
 def _standing(ratio: float, better: str) -> str:

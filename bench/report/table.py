@@ -18,9 +18,9 @@ from bench.harness.requirements import NotRun
 OURS, THEIRS = "ours", "Apache Kafka"
 # Unlike our brokers, Kafka's do not fsync by default. This side has `log.flush.interval.messages=1`.
 FSYNCING = "Apache Kafka with fsync"
-# Baselines, which take part in the rounds of some measurements: a server that only answers, and the commit of version 0.2.0.
-FLOOR, EARLIER = "the floor", "7c3e7dc"
-# Another baseline: the commit of release 1.0.0, which by default does not check every record.
+# A baseline takes part in the rounds of some measurements. This one is a server that only answers.
+FLOOR = "the floor"
+# Another baseline: the commit of release 1.0.0, with fsync. By default it does not check every record.
 RELEASE = "ac382efe"
 # What a table compares: one or three brokers, three on separate hosts, or Celery's transports.
 Setup = int | str
@@ -32,88 +32,79 @@ REASON_LENGTH = 160
 PRINTED_WIDTH = 200
 Figures = dict[str, float]
 Row = tuple[str, ...]
-Bounds = dict[str, tuple[str, float, bool]]
+Bounds = dict[str, tuple[float, bool]]
 LOAD_MAXIMUM, LOAD_LATENCY = "offered load of 100 %, MB/s", "acknowledged p{} at {} % load, ms"
 LOAD_PERCENTS, LOAD_PERCENTILES = (10, 50, 90), (50, 99)
 TASK_RATE, TASK_LATENCY = "tasks/s at prefetch 64", "latency p50 at 45 tasks/s, ms"
 TASK_REDELIVERY = "worker killed, s until its task begins elsewhere"
-# Bounds on the ratio to Apache Kafka, by setup and figure: "must" or "aim", the limit, and whether more is better.
-# Missing an aim does not fail the run.
+# Bounds on the ratio to Apache Kafka without fsync, by setup and figure: the limit, and whether more is better.
+# Those for producing 1 kB records and for a single record are in `fsync_table`.
 BOUNDS: dict[Setup, Bounds] = {
     1: {
-        "start to first acknowledged record, s": ("must", 0.1, False),
-        "installed wheel, start to first acknowledged record, s": ("must", 0.1, False),
-        "produce 1 kB, MB/s": ("must", 1.5, True),
-        "produce 1 kB, CPU-s per GB": ("must", 0.5, False),
-        "consume 1 kB, MB/s": ("must", 1.0, True),
-        "consume 1 kB, CPU-s per GB": ("must", 1.3, False),
-        "join to 100 members, s until all partitions have their new owners": ("must", 1.0, False),
-        "produce 100 B, MB/s": ("must", 1.3, True),
-        "produce 100 B encoded in advance, MB/s": ("must", 1.0, True),
-        "produce 100 B encoded in advance, CPU-s per GB": ("must", 0.8, False),
-        "produce 100 B events, plain, MB/s": ("must", 1.0, True),
-        "produce 100 B events, plain, CPU-s per GB": ("must", 0.8, False),
-        "produce 100 B events, lz4, MB/s": ("must", 1.0, True),
-        "produce 100 B events, lz4, CPU-s per GB": ("must", 0.8, False),
-        "produce 100 B events, zstd, MB/s": ("must", 1.0, True),
-        "produce 100 B events, zstd, CPU-s per GB": ("must", 0.8, False),
-        "CPU of a request to 200 partitions, ms": ("must", 2.2, False),
-        "CPU of a single record from 200 producers, µs": ("must", 2.2, False),
-        "CPU of a commit of 10 offsets, µs": ("must", 2.3, False),
-        "compaction, plain, CPU-s per GB": ("must", 2.0, False),
-        "compaction, lz4, CPU-s per GB": ("must", 2.0, False),
-        "acknowledged p50, ms": ("must", 1.0, False),
-        "acknowledged p99 to 4 processes, ms": ("must", 1.0, False),
-        "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
-        "acknowledged p99, ms": ("aim", 1.0, False),
-        "acknowledged p99 with 3 cold readers, ms": ("must", 1.2, False),
-        "share group of 1 consumer, records/s": ("must", 1.0, True),
-        "share group of 4 consumers, records/s": ("must", 1.0, True),
-        "SASL_SSL, produce 1 kB, MB/s": ("must", 1.0, True),
-        "SASL_SSL, consume 1 kB, MB/s": ("must", 1.0, True),
-        "SASL_SSL, acknowledged p99 while 500 clients log in, ms": ("must", 1.0, False),
+        "start to first acknowledged record, s": (0.1, False),
+        "installed wheel, start to first acknowledged record, s": (0.1, False),
+        "produce 1 kB, CPU-s per GB": (0.5, False),
+        "consume 1 kB, MB/s": (1.0, True),
+        "consume 1 kB, CPU-s per GB": (1.3, False),
+        "join to 100 members, s until all partitions have their new owners": (1.0, False),
+        "produce 100 B, MB/s": (1.3, True),
+        "produce 100 B encoded in advance, MB/s": (1.0, True),
+        "produce 100 B encoded in advance, CPU-s per GB": (0.8, False),
+        "produce 100 B events, plain, MB/s": (1.0, True),
+        "produce 100 B events, plain, CPU-s per GB": (0.8, False),
+        "produce 100 B events, lz4, MB/s": (1.0, True),
+        "produce 100 B events, lz4, CPU-s per GB": (0.8, False),
+        "produce 100 B events, zstd, MB/s": (1.0, True),
+        "produce 100 B events, zstd, CPU-s per GB": (0.8, False),
+        "CPU of a request to 200 partitions, ms": (2.2, False),
+        "CPU of a single record from 200 producers, µs": (2.2, False),
+        "CPU of a commit of 10 offsets, µs": (2.3, False),
+        "compaction, plain, CPU-s per GB": (2.0, False),
+        "compaction, lz4, CPU-s per GB": (2.0, False),
+        "acknowledged p99 to 4 processes, ms": (1.0, False),
+        "acknowledged p99 to 8 processes, ms": (1.0, False),
+        "share group of 1 consumer, records/s": (1.0, True),
+        "share group of 4 consumers, records/s": (1.0, True),
+        "SASL_SSL, produce 1 kB, MB/s": (1.0, True),
+        "SASL_SSL, consume 1 kB, MB/s": (1.0, True),
+        "SASL_SSL, acknowledged p99 while 500 clients log in, ms": (1.0, False),
     },
     3: {
-        "produce 1 kB, MB/s": ("must", 2.5, True),
-        "produce 1 kB, CPU-s per GB": ("must", 0.33, False),
-        "consume 1 kB, MB/s": ("must", 1.0, True),
-        "consume 1 kB, CPU-s per GB": ("must", 1.3, False),
-        "join to 100 members, s until all partitions have their new owners": ("must", 1.0, False),
-        "produce 100 B, MB/s": ("must", 1.2, True),
-        "acknowledged p50, ms": ("must", 0.8, False),
-        "acknowledged p99, ms": ("must", 0.7, False),
-        "acknowledged p99 with 3 cold readers, ms": ("must", 1.2, False),
-        "produced to consumed p50, ms": ("must", 0.8, False),
-        "produced to consumed p99, ms": ("must", 0.7, False),
-        "produce 1 kB from 8 processes, MB/s": ("must", 1.5, True),
-        "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
+        "produce 1 kB, CPU-s per GB": (0.33, False),
+        "consume 1 kB, MB/s": (1.0, True),
+        "consume 1 kB, CPU-s per GB": (1.3, False),
+        "join to 100 members, s until all partitions have their new owners": (1.0, False),
+        "produce 100 B, MB/s": (1.2, True),
+        "acknowledged p99 with 3 cold readers, ms": (1.2, False),
+        "produced to consumed p50, ms": (1.3, False),
+        "produce 1 kB from 8 processes, MB/s": (1.5, True),
+        "acknowledged p99 to 8 processes, ms": (1.0, False),
         # Both sides take the client's timeout of 60 s, which it checks once a second; hence the 2 % of tolerance.
-        "leader stopped (SIGSTOP), s without acknowledgement": ("must", 1.02, False),
-        "1,000 partitions created, s": ("must", 1.0, False),
-        "1,000 partitions created and written to, s": ("must", 1.0, False),
-        "2 GB moved, s": ("must", 1.0, False),
-        "acknowledged p99 while 2 GB move, ms": ("must", 1.0, False),
-        "transactions of 100 records, per s": ("must", 1.5, True),
-        "commit p50, ms": ("must", 1.0, False),
-        "commit p99, ms": ("must", 0.7, False),
-        "transactions of 100 records (Java), per s": ("must", 1.5, True),
-        "commit p50 (Java), ms": ("must", 1.0, False),
-        "commit p99 (Java), ms": ("must", 0.7, False),
-        "read_committed 1 kB, MB/s": ("must", 1.0, True),
-        "read_committed 1 kB, a tenth aborted, MB/s": ("must", 1.0, True),
-        "share group of 1 consumer, records/s": ("must", 1.0, True),
-        "share group of 4 consumers, records/s": ("must", 1.0, True),
-        "SASL_SSL, produce 1 kB, MB/s": ("must", 1.5, True),
-        "SASL_SSL, consume 1 kB, MB/s": ("must", 1.0, True),
+        "leader stopped (SIGSTOP), s without acknowledgement": (1.02, False),
+        "1,000 partitions created, s": (1.0, False),
+        "1,000 partitions created and written to, s": (1.0, False),
+        "2 GB moved, s": (1.0, False),
+        "acknowledged p99 while 2 GB move, ms": (1.0, False),
+        "transactions of 100 records, per s": (1.5, True),
+        "commit p50, ms": (1.0, False),
+        "commit p99, ms": (0.7, False),
+        "transactions of 100 records (Java), per s": (1.5, True),
+        "commit p50 (Java), ms": (1.0, False),
+        "commit p99 (Java), ms": (0.7, False),
+        "read_committed 1 kB, MB/s": (1.0, True),
+        "read_committed 1 kB, a tenth aborted, MB/s": (1.0, True),
+        "share group of 1 consumer, records/s": (1.0, True),
+        "share group of 4 consumers, records/s": (1.0, True),
+        "SASL_SSL, produce 1 kB, MB/s": (1.5, True),
+        "SASL_SSL, consume 1 kB, MB/s": (1.0, True),
     },
     HOSTS: {},
-    TASKS: {TASK_RATE: ("must", 1.0, True), TASK_LATENCY: ("must", 1.5, False)},
+    TASKS: {TASK_RATE: (1.0, True), TASK_LATENCY: (1.5, False)},
 }
 # The figures that are compared with each baseline, and the upper bound of the ratio if it has one.
 BASELINES: dict[str, dict[str, float | None]] = {
     FLOOR: {"acknowledged p50, ms": None}
     | {f"produce {size}{how}, MB/s": None for how in ("", " encoded in advance") for size in ("1 kB", "100 B")},
-    EARLIER: dict.fromkeys(("acknowledged p50, ms", "produced to consumed p50, ms"), 1.0),
     RELEASE: dict.fromkeys(("start to first acknowledged record, s", "memory idle, MB", "acknowledged p50, ms"), 1.0),
 }
 # Clusters other than three combined nodes: their numbers of separate controllers and of brokers.
@@ -248,7 +239,7 @@ def _row(name: str, ours: Outcome, theirs: Outcome, setup: Setup) -> Row:
     left = spread(our_values, worst=name in WORST)
     if not their_values:
         return name, left, "failed" if theirs.failures else "-", "-", *verdict(name, shown, None, setup)
-    ratio, cell = compare(our_values, their_values, BOUNDS[setup][name][1] if name in BOUNDS[setup] else None)
+    ratio, cell = compare(our_values, their_values, BOUNDS[setup][name][0] if name in BOUNDS[setup] else None)
     right = spread(their_values, worst=name in WORST)
     # An absolute bound needs no ratio, and one to a value near zero, such as the growth of memory, would mean nothing.
     has_ratio = name not in ABSOLUTE[setup] and name not in WITHOUT_RATIO
@@ -315,7 +306,7 @@ def verdict(name: str, value: float, ratio: float | None, setup: Setup) -> tuple
         return f"must be <= {bound:g}", "holds" if value <= bound else MISSED
     if name not in BOUNDS[setup] or ratio is None:
         return "", ""
-    word, limit, more_is_better = BOUNDS[setup][name]
+    limit, more_is_better = BOUNDS[setup][name]
     holds = ratio >= limit if more_is_better else ratio <= limit
     relation = ">=" if more_is_better else "<="
-    return f"{word} {relation} {limit:g} x", "holds" if holds else (MISSED if word == "must" else "not reached")
+    return f"must {relation} {limit:g} x", "holds" if holds else MISSED

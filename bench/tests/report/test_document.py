@@ -2,7 +2,7 @@
 
 `RESULTS` is the page with a table of results in each section. A list below each table says when and how each of
 those rows was measured. An input row is (metric, median, range, bound, verdict), or in a comparison with Apache Kafka (metric,
-ours, Kafka's, ratio, bound, verdict). A bound is a hard limit ("must") or a goal ("aim").
+ours, Kafka's, ratio, bound, verdict).
 """
 
 import re
@@ -93,11 +93,11 @@ def test_run_names_the_cpu_model(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 
 
 def test_comparison_keeps_the_spread_of_the_ratio_or_else_of_our_value(manual: Manual) -> None:
-    relative = ("a", "4 (3 to 5)", "2 (1 to 3)", "2 (1 to 4)", "aim >= 3 x", "not reached")
+    relative = ("a", "4 (3 to 5)", "2 (1 to 3)", "2 (1 to 4)", "must >= 3 x", "MISSED")
     absolute = ("b", "4 (3 to 5), worst 6", "2 (1 to 3), worst 4", "-", "must be <= 9", "holds")
     manual.update_rows("One", [relative, absolute], FRIDAY)
     assert written_rows(manual) == [
-        "| a | 4 | 2 | 2 (1 to 4) | aim ≥3× **not reached** |",
+        "| a | 4 | 2 | 2 (1 to 4) | ≥3× **missed** |",
         "| b | 4 (3 to 5), worst 6 | 2, worst 4 | - | ≤9 |",
     ]
 
@@ -108,9 +108,9 @@ def test_section_without_a_table_raises_instead_of_changing_the_next_section(man
 
 
 def test_missed_goals_list_the_marked_rows_of_all_tables(manual: Manual) -> None:
-    manual.update_rows("Two", [("a", "1", "-", "aim >= 3", "not reached")], FRIDAY)
+    manual.update_rows("Two", [("a", "1", "-", "must be >= 3", "FAILED")], FRIDAY)
     manual.update_rows("One", [("a", "7", "-", "must be <= 5", "MISSED"), ("b", "1", "-", "", "")], FRIDAY)
-    assert text(manual.root).endswith(f"{MISSED_GOALS}- [One](#one)\n    - a\n- [Two](#two)\n    - a (not reached)\n")
+    assert text(manual.root).endswith(f"{MISSED_GOALS}- [One](#one)\n    - a\n- [Two](#two)\n    - a (failed)\n")
     for title in ("One", "Two"):
         manual.update_rows(title, [("a", "4", "-", "must be <= 5", "holds")], FRIDAY)
     assert text(manual.root).endswith(f"{MISSED_GOALS}- None.\n")
@@ -157,7 +157,7 @@ def test_real_tables_have_exactly_the_rows_that_the_manual_uses() -> None:
         used |= {(line.table, name) for line in lines for name in (*line.metrics, line.peer_metric) if name}
     present = {(title, row[0]) for title in published.PARTS for row in Manual().rows(title)}
     assert used <= present
-    linked_as_a_whole = {"The REST API", "The event pipeline", "The inbox", "A small server", "Console", "A large board"}
+    linked_as_a_whole = {"Fsync", "The REST API", "The event pipeline", "The inbox", "A small server", "Console", "A large board"}
     assert [name for title, name in present - used if title not in linked_as_a_whole] == []
 
 

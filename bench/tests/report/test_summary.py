@@ -9,7 +9,7 @@ from bench.report.document import ROOT, SUMMARY, Manual
 from bench.report.summary import HIGHER, LEVEL_FROM, LEVEL_TO, NOT_MEASURED, SECTIONS
 
 FRIDAY = {"all": "Friday"}
-READING, MOVING = ("consume 1 kB, MB/s", "Reading"), ("2 GB moved, s", "move 2 GB")
+WRITING, MOVING = ("produce 100 B, MB/s", "Writing"), ("2 GB moved, s", "move 2 GB")
 
 
 def cells(manual: Manual, title: str, label: str) -> Sequence[str]:
@@ -21,9 +21,9 @@ def cells(manual: Manual, title: str, label: str) -> Sequence[str]:
 @pytest.mark.parametrize(
     ("names", "ours", "theirs", "expected"),
     [
-        (READING, "1,200", "400", ["higher", "3", "ahead"]),
-        (READING, "94", "100", ["higher", "0.94", "**behind**"]),
-        (READING, "95", "100", ["higher", "0.95", "level"]),
+        (WRITING, "1,200", "400", ["higher", "3", "ahead"]),
+        (WRITING, "94", "100", ["higher", "0.94", "**behind**"]),
+        (WRITING, "95", "100", ["higher", "0.95", "level"]),
         (MOVING, "10.5", "10.0", ["lower", "1.05", "level"]),
         (MOVING, "10.6", "10.0", ["lower", "1.06", "**behind**"]),
         (MOVING, "0.26", "0.52", ["lower", "0.50", "ahead"]),
@@ -54,24 +54,25 @@ def test_value_of_django_machina_comes_from_its_own_row(real_manual: Manual) -> 
 
 
 def test_failed_or_missing_result_leaves_no_old_value_on_the_page(real_manual: Manual) -> None:
-    real_manual.update_rows("Three brokers", [(READING[0], "failed", "2", "-", "", "")], FRIDAY)
+    real_manual.update_rows("Three brokers", [(WRITING[0], "failed", "2", "-", "", "")], FRIDAY)
     real_manual.update_rows("The REST API", [("a list of 20 in tuned Django, per s", "-", "-", "", "")], FRIDAY)
-    assert cells(real_manual, "Three brokers", "Reading") == ["higher", "-", NOT_MEASURED]
+    assert cells(real_manual, "Three brokers", "Writing") == ["higher", "-", NOT_MEASURED]
     assert cells(real_manual, "The REST API", "Listing") == ["higher", "-", NOT_MEASURED]
 
 
 @pytest.mark.parametrize("title", SECTIONS)
 def test_committed_page_has_the_quotients_of_the_committed_tables(title: str) -> None:
-    for line, (label, _, ratio, _) in zip(SECTIONS[title], Manual().rows(title, SUMMARY), strict=True):
+    for line, (label, _, *standings) in zip(SECTIONS[title], Manual().rows(title, SUMMARY), strict=True):
         rows = Manual().rows(line.table)
         ours = headlines.figure(rows, line.metrics, 1)
-        theirs = headlines.figure(rows, [line.peer_metric], 1) if line.peer_metric else headlines.figure(rows, line.metrics, 2)
-        assert float(ratio) == pytest.approx(table.number(ours) / table.number(theirs), rel=0.0051, abs=0.0051), label
+        for column, ratio in zip(line.peer_columns, standings[::2], strict=True):
+            theirs = headlines.figure(rows, *(([line.peer_metric], 1) if line.peer_metric else (line.metrics, column)))
+            assert float(ratio) == pytest.approx(table.number(ours) / table.number(theirs), rel=0.0051, abs=0.0051), label
 
 
 def test_readmes_end_with_the_row_of_the_page_in_which_we_are_furthest_behind_kafka() -> None:
     times_worse = {}
-    for title in ("Three brokers", "One broker"):
+    for title in ("Fsync", "Three brokers", "One broker"):
         for line, row in zip(SECTIONS[title], Manual().rows(title, SUMMARY), strict=True):
             ratio = float(row[2])
             times_worse[line.table, tuple(line.metrics)] = 1 / ratio if line.better == HIGHER else ratio

@@ -3,14 +3,13 @@
 Each measurement is repeated in rounds on two sides: this project's broker (`OURS`) and Apache Kafka (`THEIRS`). A figure is one
 named number from a round. `rows(results, brokers)` takes {measurement: {side: Outcome}} and returns rows of (metric, ours,
 theirs, ratio, bound, verdict). `verdict(name, value, ratio, brokers)` returns the last two cells. Bounds are looked up by the
-figure's name; "must" is a hard limit and "aim" a goal.
+figure's name.
 """
 
 import pytest
 
 from bench.harness.requirements import NotRun
 from bench.report.table import (
-    EARLIER,
     FAILED,
     FLOOR,
     HEADER,
@@ -18,6 +17,7 @@ from bench.report.table import (
     NOT_RUN,
     OURS,
     REASON_LENGTH,
+    RELEASE,
     THEIRS,
     Outcome,
     baseline_rows,
@@ -63,7 +63,7 @@ def test_ratio_to_zero_is_infinite() -> None:
 
 
 def test_a_row_has_both_sides_and_their_ratio() -> None:
-    name = "produce 1 kB, MB/s"
+    name = "produce 100 B, MB/s"
     results = {"throughput": {OURS: outcome(name, 300, 310), THEIRS: outcome(name, 150, 155)}}
     (row,) = rows(results, 1)
     assert len(row) == len(HEADER)
@@ -72,7 +72,7 @@ def test_a_row_has_both_sides_and_their_ratio() -> None:
         "305 (302 to 308)",
         "152 (151 to 154)",
         "2.01 (rounds: 2 to 2)",
-        "must >= 1.5 x",
+        "must >= 1.3 x",
         "holds",
     )
 
@@ -96,8 +96,8 @@ def test_ratio_and_verdict_follow_from_the_printed_medians(
 
 
 def test_ratio_that_equals_its_limit_meets_it() -> None:
-    name = "acknowledged p50, ms"
-    (row,) = rows({"single": {OURS: outcome(name, 0.56), THEIRS: outcome(name, 0.7)}}, 3)
+    name = "produce 100 B events, plain, CPU-s per GB"
+    (row,) = rows({"events": {OURS: outcome(name, 0.56), THEIRS: outcome(name, 0.7)}}, 1)
     assert row[3:] == ("0.80", "must <= 0.8 x", "holds")
 
 
@@ -146,10 +146,6 @@ def test_run_without_kafka_has_no_ratios_and_checks_only_absolute_bounds() -> No
     ]
 
 
-def test_missed_aim_is_reported_as_not_reached() -> None:
-    assert verdict("acknowledged p99, ms", 50, 1.5, 1) == ("aim <= 1 x", "not reached")
-
-
 def test_failure_reason_is_one_short_line_without_table_separators() -> None:
     assert reason(RuntimeError("a | b\nmore")) == "RuntimeError: a / b"
     assert len(reason(RuntimeError("x" * 1000))) == REASON_LENGTH
@@ -171,9 +167,9 @@ def test_measurement_that_cannot_run_is_not_reported_as_a_failure() -> None:
 def test_baselines_get_rows_of_their_own_with_our_ratio_to_them() -> None:
     name = "acknowledged p50, ms"
     sides = {OURS: outcome(name, 6), THEIRS: outcome(name, 12)}
-    by_setup = {1: {"single": sides | {FLOOR: outcome(name, 2)}}, 3: {"single": sides | {EARLIER: outcome(name, 5)}}}
+    by_setup = {1: {"single": sides | {FLOOR: outcome(name, 2)}}, 3: {"single": sides | {RELEASE: outcome(name, 5)}}}
     assert baseline_rows(by_setup) == [
         (f"one broker against {FLOOR}, {name}", "6", "2", "3", "", ""),
-        (f"three brokers against {EARLIER}, {name}", "6", "5", "1.20", "must <= 1 x", MISSED),
+        (f"three brokers against {RELEASE}, {name}", "6", "5", "1.20", "must <= 1 x", MISSED),
     ]
     assert [row[:4] for row in rows(by_setup[1], 1)] == [(name, "6", "12", "0.50")]
