@@ -6,10 +6,13 @@ user ids to their lowest valid generation: `{"7": 2}`. `is_revoked(user_id, gene
 reading it. The fake clock stands at 1000 s.
 """
 
+from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 from unittest.mock import MagicMock, Mock, call
 
 import pytest
+from peers.valkey import valkey as real_valkey
 from redis import exceptions
 from servicekit.rest import revocations
 from servicekit.rest.revocations import Revocations
@@ -33,10 +36,10 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 
 def read(known: Revocations, valkey: MagicMock, *values: object) -> Revocations:
     """Refresh the list once for each value, which Valkey returns or raises, and return `known`."""
-    valkey.get.side_effect = values
+    valkey.eval.side_effect = values
     for _ in values:
         known.refresh()
-    valkey.get.assert_called_with(KEY)
+    assert KEY in valkey.eval.call_args.args
     return known
 
 
@@ -80,13 +83,31 @@ def test_an_older_list_frees_only_tokens_that_were_signed_after_it(
         assert read(known, valkey, b"{}").is_revoked(7, 2) == is_remembered
 
 
-def test_a_list_is_written_only_when_it_has_changed(valkey: MagicMock) -> None:
-    value = b'{"7": 2, "8": 1}'
-    valkey.get.side_effect = [None, value]
-    for _ in range(2):
-        revocations.announce({8: 1, 7: 2})
-    # The arguments of the Lua script that stores and publishes the list.
-    assert [made.args[1:] for made in valkey.eval.call_args_list] == [(1, KEY, value)]
+@pytest.mark.ci
+def test_a_list_is_written_only_when_it_has_changed(tmp_path: Path, settings: Any) -> None:
+    with real_valkey(tmp_path) as server, server.client() as client:
+        settings.VALKEY_URL = server.url
+        for _ in range(2):
+            revocations.announce({8: 1, 7: 2})
+        assert client.get(KEY) == '{"7": 2, "8": 1}'
+        assert client.info("commandstats")["cmdstat_mset"]["calls"] == 1
+
+
+@pytest.mark.ci
+def test_a_list_from_before_valkeys_start_is_not_believed(tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A power cut may have taken the last revocations from it, and a new process would accept those tokens."""
+    monkeypatch.setattr(revocations.threading, "Thread", Mock())
+    with real_valkey(tmp_path) as server:
+        settings.VALKEY_URL = server.url
+        revocations.announce({7: 1})
+        server.kill()
+        server.start()
+        revocations._client.cache_clear()
+        (known := Revocations()).follow()
+        assert known.is_in_doubt and not known.can_judge(WEEK_SECONDS)
+        revocations.announce({7: 1})
+        known.refresh()
+        assert not known.is_in_doubt and known.can_judge(WEEK_SECONDS) and known.is_revoked(7, 0)
 
 
 def test_list_is_read_after_each_message_timeout_and_lost_subscription(
@@ -98,7 +119,7 @@ def test_list_is_read_after_each_message_timeout_and_lost_subscription(
     valkey.pubsub().__exit__.return_value = False
     # A message, a timeout, a lost subscription, and then an exception that ends the thread's endless loop.
     changes.get_message.side_effect = ["subscribed", None, exceptions.ConnectionError(), SystemExit()]
-    valkey.get.side_effect = [b'{"7": 1}', b"{}", exceptions.ConnectionError(), b'{"7": 5}']
+    valkey.eval.side_effect = [b'{"7": 1}', b"{}", exceptions.ConnectionError(), b'{"7": 5}']
     known = Revocations()
     known.follow()
     assert (known.is_revoked(7, 0), thread.call_args.kwargs["daemon"], thread.return_value.start.call_count) == (True, True, 1)

@@ -4,6 +4,9 @@ A token carries its account's generation, a number that grows whenever the accou
 generation that is still valid for each such account. No request waits for Valkey: while it is down or has no list, the cached
 list stays in force. If Valkey is restored to an older state, a process still rejects the tokens that it knew to be revoked.
 A process that has never read the list cannot judge a token (`can_judge`).
+
+After a power cut, a restore or a failover, Valkey's list may lack the newest revocations. So a list that another server process
+has stored counts as missing, until the web service has stored it again.
 """
 
 import json
@@ -20,7 +23,7 @@ from servicekit.runtime.environment import DEFAULT_VALKEY_URL
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
-from servicekit.runtime.valkey_names import REVOKED_TOKENS
+from servicekit.runtime.valkey_names import REVOKED_TOKENS, REVOKED_TOKENS_SERVER
 
 log = logging.getLogger(__name__)
 # The interval between two checks of the list by the web service, and between two attempts to reach Valkey.
@@ -30,11 +33,26 @@ REFRESH_SECONDS = 6.0
 TIMEOUT_SECONDS = 1.0
 REMEMBERED_SECONDS = 7 * 86_400  # the longest lifetime of a token, and so how long a dropped revocation matters
 _WEB_TOKEN_SECONDS = 60  # The lifetime of the tokens that web signs for its own requests, and gives to no client.
+# Lua that sets `run_id`, which is new at each start of a server. KEYS of both scripts are the list and its server's key.
+_IDENTIFY = """
+local info = redis.pcall('INFO', 'server')
+local run_id = type(info) == 'string' and info:match('run_id:(%x+)') or ''
+"""
 # At maxmemory Valkey refuses a plain SET, and revoked tokens would stay valid. A script with the flag allow-oom may still write.
 # The list takes about 25 bytes for each account that had a revocation within the last week.
-_ANNOUNCE = """#!lua flags=allow-oom
-redis.call('SET', KEYS[1], ARGV[1])
-redis.call('PUBLISH', KEYS[1], '')
+# An unchanged list is skipped, because Valkey would append even that write to its append-only file.
+_ANNOUNCE = f"""#!lua flags=allow-oom
+{_IDENTIFY}
+if redis.call('GET', KEYS[1]) ~= ARGV[1] or redis.call('GET', KEYS[2]) ~= run_id then
+    redis.call('MSET', KEYS[1], ARGV[1], KEYS[2], run_id)
+    redis.call('PUBLISH', KEYS[1], '')
+end
+"""
+# A list without its server's key is from release 1.4.0, or from the operator of a service that runs without web.
+_READ = f"""#!lua flags=no-writes
+{_IDENTIFY}
+local server = redis.call('GET', KEYS[2])
+if not server or server == run_id then return redis.call('GET', KEYS[1]) end
 """
 
 
@@ -50,11 +68,8 @@ def _runs_alone() -> bool:
 
 def announce(generations: Mapping[int, int]) -> None:
     """Store and publish the lowest valid generation of each user id, even if Valkey is full. Raises RedisError if that fails."""
-    value = json.dumps(generations, sort_keys=True).encode()
-    valkey = _client(valkey_url())
-    # Skip an unchanged list, because Valkey would append even that write to its append-only file.
-    if valkey.get(REVOKED_TOKENS) != value:
-        valkey.eval(_ANNOUNCE, 1, REVOKED_TOKENS, value)
+    value = json.dumps(generations, sort_keys=True)
+    _client(valkey_url()).eval(_ANNOUNCE, 2, REVOKED_TOKENS, REVOKED_TOKENS_SERVER, value)
 
 
 class Revocations:
@@ -93,7 +108,7 @@ class Revocations:
     def refresh(self) -> None:
         """Read the list. An outage is logged once, and any other failure each time."""
         try:
-            value = _client(valkey_url()).get(REVOKED_TOKENS)
+            value = _client(valkey_url()).eval(_READ, 2, REVOKED_TOKENS, REVOKED_TOKENS_SERVER)
             if isinstance(value, bytes):
                 self._replace({int(user_id): int(lowest) for user_id, lowest in json.loads(value).items()})
         except (RedisError, ValueError, TypeError, AttributeError) as error:

@@ -9,6 +9,7 @@ from enum import StrEnum
 
 SERVICE_KEY = "servicekit:service-key"
 REVOKED_TOKENS = "board_web:revoked-tokens"  # Both a key and a channel. Web writes the list, and all services read it.
+REVOKED_TOKENS_SERVER = "board_web:revoked-tokens-server"  # The run_id of the server that has stored REVOKED_TOKENS.
 SCHEDULER_LEASE = "{service}:scheduler:{job}"
 UPKEEP_NOTE = "board:note:{name}"  # The command line's note on the last backup or purge, which web shows.
 
