@@ -10,6 +10,7 @@ from django.core.management import CommandError, call_command
 from event_histories import BEGIN, History
 from popular.projection import SHAPE
 from reading_suite import consuming, contents, ranked, wait_until_taken
+from redis import exceptions
 from servicekit.projections.worker import make_consumer
 
 
@@ -56,3 +57,15 @@ def test_rebuild_without_a_broker_fails_and_keeps_the_live_projection(client, fe
     with pytest.raises(CommandError):
         call_command("rebuild")
     assert contents(client, f"popular:{SHAPE}.1") == before
+
+
+@pytest.mark.ci
+@pytest.mark.usefixtures("client", "publish")
+def test_a_rebuild_is_not_done_until_valkey_has_fsynced_the_switch(store, settings, bootstrap_servers: str, monkeypatch) -> None:
+    def fail(url: str) -> None:
+        raise exceptions.TimeoutError(f"no fsync of generation {store.live_generation().number}")
+
+    settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
+    monkeypatch.setattr("servicekit.projections.rebuild.wait_for_fsync", fail)
+    with pytest.raises(CommandError, match="no fsync of generation 2"):
+        call_command("rebuild")

@@ -190,3 +190,14 @@ def test_blocked_database_fails_the_purge_last_and_stays_in_the_status_during_th
     assert not record.history().erased_until
     for text, is_fault in (findings[-1], record.finding()):  # The status during the retry, and after it.
         assert is_fault and "held by the slot standby" in text
+
+
+def test_nothing_is_cut_until_valkey_has_fsynced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a power cut, a projection would otherwise need events that are gone, and keep a deleted post."""
+    topics, follow = Mock(), Mock(side_effect=CliError("no fsync"))
+    monkeypatch.setattr(steps, "Topics", lambda *_: topics)
+    monkeypatch.setattr(steps, "follow", follow)
+    with pytest.raises(CliError, match="no fsync"):
+        steps.Purge(Layout(tmp_path), Terminal())._cut({("articles", 0): 6}, {})
+    assert follow.call_args.args[2][:2] == ("purge", "fsync")
+    topics.cut.assert_not_called()

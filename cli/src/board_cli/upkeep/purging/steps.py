@@ -156,6 +156,8 @@ class Purge:
         """Delete the records before `cuts`, and wait until no replica has a segment with records before `ends`."""
         if not cuts:
             return
+        # After a power cut, a projection reads again what Valkey had not fsynced. All services share one Valkey, so any may ask.
+        self._in_service(publishers()[0], "fsync", _now())
         topics, directories = {topic for topic, _ in cuts}, deployment().broker_directories(self._layout)
         seconds = self._topics.deletion_seconds()
 

@@ -19,9 +19,11 @@ from servicekit.consuming.positions import DependencyDown, NewerShape, PositionM
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
 from servicekit.consuming.topics import Topics
 from servicekit.envelope import NewerVersion
+from servicekit.projections.errors import guarded
 from servicekit.projections.projecting import DocumentProjection, configured_projection, live_store
 from servicekit.projections.store import ProjectionStore
 from servicekit.projections.topic_watch import replaced_topics
+from servicekit.runtime.valkey_fsync import wait_for_fsync
 
 log = logging.getLogger(__name__)
 LOCK_SECONDS = 15.0  # The rebuild lock is extended after each poll. A killed worker blocks the next rebuild for this long.
@@ -33,7 +35,10 @@ RETRY_SECONDS = (5.0, 30.0, 120.0, 600.0)
 def rebuild_documents(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
     """Rebuild the service's `DocumentProjection`. This is the default `Rebuild`."""
     projection, servers = configured_projection(), settings.KAFKA_BOOTSTRAP_SERVERS
-    return rebuild(servers, projection.topics, live_store(), projection.into, is_republished=is_republished, progress=progress)
+    result = rebuild(servers, projection.topics, live_store(), projection.into, is_republished=is_republished, progress=progress)
+    with guarded():
+        wait_for_fsync(settings.VALKEY_URL)  # A power cut would otherwise bring back the generation that had to be replaced.
+    return result
 
 
 def rebuild(

@@ -18,11 +18,13 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.db import connection
 from django.utils import timezone
+from peers.valkey import valkey
 from service_suite import Database, database_at
 from servicekit.outbox import refusals
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
+from servicekit.runtime import valkey_fsync
 from servicekit.upkeep.erasing import outbox, postgresql
 from servicekit.upkeep.erasing.batches import written_before
 from waiting import wait_until
@@ -203,3 +205,13 @@ def test_a_database_from_before_secure_delete_is_rewritten_when_it_is_migrated(t
         call_command("migrate", "servicekit_erasing", verbosity=0)
         assert sql("PRAGMA secure_delete") == [(1,)]
         assert not files_with(SECRET)
+
+
+@pytest.mark.ci
+def test_the_fsync_step_fails_without_valkey(tmp_path: Path, settings, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(valkey_fsync, "FSYNC_INTERVAL_SECONDS", 0)
+    with valkey(tmp_path) as server:
+        settings.VALKEY_URL = server.url
+        assert purge("fsync") == ""
+    with pytest.raises(CommandError, match="the log was not cut"):
+        purge("fsync")

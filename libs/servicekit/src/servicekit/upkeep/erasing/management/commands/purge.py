@@ -6,6 +6,8 @@ database's files. The output is JSON lines: the progress, and finally `remains`,
 
 `manage.py purge needed` changes nothing. It prints `is_needed`: whether a function that an app names in `needs_purge` knows of
 something to erase that no event shows, so that the periodic purge has to run.
+
+`manage.py purge fsync` returns when Valkey has all its writes on disk. Only then may the log lose the events that caused them.
 """
 
 import json
@@ -16,11 +18,14 @@ from pathlib import Path
 from typing import Any
 
 from django.apps import apps
+from django.conf import settings
 from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import Error, connection
+from redis import RedisError
 
 from servicekit.runtime import hooks
+from servicekit.runtime.valkey_fsync import wait_for_fsync
 from servicekit.upkeep.erasing import postgresql, sqlite
 from servicekit.upkeep.erasing.waiting import NotErased
 
@@ -38,7 +43,7 @@ class Command(BaseCommand):
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("step", choices=("before", "after", "needed"), help="before or after the log is cut; or only ask")
+        parser.add_argument("step", choices=("before", "fsync", "after", "needed"), help="in the order of a purge; or only ask")
         parser.add_argument("--began", type=moment, required=True, metavar="TIME", help="when the purge began, in ISO 8601")
         parser.add_argument("--check-log", action="store_true", help="fail first if the log and the database disagree")
 
@@ -47,6 +52,9 @@ class Command(BaseCommand):
             call_command("republish", "--check", stdout=StringIO())  # only compares, and publishes nothing
         if options["step"] == "needed":
             self._print_json(is_needed=any(needs_purge() for needs_purge in hooks.functions("needs_purge")))
+            return
+        if options["step"] == "fsync":
+            self._fsync_valkey()
             return
         entries = hooks.entries(f"{options['step']}_purge")
         if apps.is_installed("servicekit.outbox"):
@@ -58,6 +66,13 @@ class Command(BaseCommand):
         except (NotErased, Error, sqlite3.Error, OSError) as error:
             raise CommandError(" ".join(str(error).split())) from error
         self._print_json(remains=remains)
+
+    def _fsync_valkey(self) -> None:
+        try:
+            wait_for_fsync(settings.VALKEY_URL)
+        except RedisError as error:
+            raise CommandError(f"the projections may not be on Valkey's disk, so the log was not cut: {error}") from error
+        self._print_json(remains=[])
 
     def _scrub(self) -> list[str]:
         if connection.vendor == "postgresql":
