@@ -7,9 +7,6 @@ SERVICE = "search"
 WSGI_APPLICATION = "search.wsgi.application"
 INSTALLED_APPS = [*COMMON_APPS, "search"]
 DATABASES = {"default": environment.database()}
-if "init_command" in DATABASES["default"]["OPTIONS"]:  # Only SQLite has this option.
-    # SQLite need not fsync each commit, because commits that a power failure loses are read from Kafka again.
-    DATABASES["default"]["OPTIONS"]["init_command"] += " PRAGMA synchronous=NORMAL;"
 GROUP = "search"  # The Kafka consumer group. Its handlers are in consumers.py.
 REBUILD = "search.rebuilding.rebuild"  # What `manage.py rebuild` calls to build the index anew from Kafka.
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
