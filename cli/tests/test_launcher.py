@@ -592,3 +592,11 @@ def test_an_environment_of_uv_is_left_alone(tmp_path: Path, file: str, text: str
     assert checkout.run("status")[0] == 0
     assert (checkout.root / ".venv-board/.board-installed").exists()
     assert [path for path in checkout.venv.rglob("*") if path.is_file()] == [mark]
+
+
+def test_the_environment_is_on_disk_before_it_counts_as_installed(checkout: Checkout, tmp_path: Path) -> None:
+    (tmp_path / "sync").write_text('#!/bin/sh\nls -A "$2" >"$CALLS.synced"\n')
+    (tmp_path / "sync").chmod(0o755)
+    assert checkout.run("up", PATH=f"{tmp_path}:{os.environ['PATH']}")[0] == 0
+    names = (tmp_path / "calls.synced").read_text().split()
+    assert "wheels" in names and ".board-installed" not in names
