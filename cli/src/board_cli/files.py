@@ -1,11 +1,10 @@
 """Writes files so that readers never see partial content, and the content survives a power cut."""
 
-import errno
 import os
 from functools import partial
 from pathlib import Path
 
-from tinykraft_wire.macos import full_fsync
+from tinykraft_wire.macos import fsync_path, full_fsync
 
 
 def write_atomically(path: Path, text: str, *, mode: int = 0o666) -> None:
@@ -17,17 +16,4 @@ def write_atomically(path: Path, text: str, *, mode: int = 0o666) -> None:
         file.flush()
         full_fsync(file.fileno())
     temporary.replace(path)
-    try:
-        sync(path.parent)
-    except OSError as error:
-        if error.errno != errno.EINVAL:  # Some network file systems cannot fsync a directory.
-            raise
-
-
-def sync(path: Path) -> None:
-    """Fsync a file or a directory. Raises OSError."""
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        full_fsync(descriptor)
-    finally:
-        os.close(descriptor)
+    fsync_path(path.parent)

@@ -209,16 +209,6 @@ def test_no_cluster_id_is_generated_for_a_single_or_external_broker(tmp_path: Pa
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.parametrize("zeros", [0, 4000])
-@pytest.mark.parametrize("commands", [0, 1, 100_000])
-def test_only_the_zeros_at_the_end_of_valkeys_file_are_removed(tmp_path: Path, commands: int, zeros: int) -> None:
-    path, content = tmp_path / "valkey/appendonlydir/appendonly.aof.1.incr.aof", b"*2\r\n$3\r\nDEL\r\n$1\r\n\0\r\n" * commands
-    path.parent.mkdir(parents=True)
-    path.write_bytes(content + bytes(zeros))
-    stores.prepare_recovery(Layout(tmp_path))
-    assert path.read_bytes() == content
-
-
 @pytest.mark.ci
 def test_migration_creates_the_tables_and_can_be_repeated(tmp_path: Path) -> None:
     for _ in range(2):

@@ -229,7 +229,7 @@ def test_a_file_that_the_disk_has_changed_is_no_backup(
         content[place] ^= 0xFF
         path.write_bytes(content)
 
-    monkeypatch.setattr(output, "sync", damage)
+    monkeypatch.setattr(output, "fsync_path", damage)
     assert "could not be read back" in refusal(capsys, "backup", data.parent / "file", "--data", data)
     assert os.listdir(data.parent) == ["data"] and not (data / "notes").exists()
 
@@ -239,7 +239,7 @@ def test_a_name_that_the_disk_fails_to_store_is_no_backup(
     number: int, status: int, data: Path, reader: Mock, monkeypatch: Any
 ) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=1 << 30, free=1 << 30))
-    monkeypatch.setattr(output, "sync", Mock(side_effect=[None, OSError(number, os.strerror(number))]))
+    monkeypatch.setattr(output, "fsync_path", Mock(side_effect=[None, OSError(number, os.strerror(number))]))
     assert main(["backup", str(data.parent / "file"), "--nightly", "--data", str(data)]) == status
     assert (data.parent / "file").exists() == (status == 0)
 

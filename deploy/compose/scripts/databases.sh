@@ -12,6 +12,8 @@ for name in "$@"; do
         echo "*:*:*:$name:$password" >"$file"
     fi
     chown 1000 "$file"
+    # After a power cut, Docker restarts the services, but does not run this script again.
+    sync "$file" "${file%/*}"
     psql --quiet --set ON_ERROR_STOP=1 --set name="$name" --set password="$(cut -d: -f5 "$file")" <<'SQL'
         SELECT format('CREATE ROLE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'name') \gexec
         ALTER ROLE :"name" LOGIN PASSWORD :'password';

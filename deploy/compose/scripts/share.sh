@@ -7,6 +7,9 @@ for volume in /volumes/*; do
     for script in /opt/board/scripts/*; do
         # Renaming is atomic, so a health check never reads half a script.
         cp "$script" "$volume/scripts/.new"
+        sync "$volume/scripts/.new"
         mv "$volume/scripts/.new" "$volume/scripts/${script##*/}"
     done
+    # After a power cut, Docker restarts the brokers and stores, but does not run this script again.
+    sync "$volume/scripts" "$volume"
 done

@@ -17,11 +17,12 @@ from functools import partial
 from pathlib import Path
 from typing import IO
 
+from tinykraft_wire.macos import fsync_path
+
 from board_cli.deployment import uploads_record
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
-from board_cli.files import sync
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
@@ -154,7 +155,7 @@ def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance
         with open(path, "wb", opener=partial(os.open, mode=0o600)) as file:
             for chunk in archive.chunks(name):
                 advance(file.write(chunk))
-        sync(path)
+        fsync_path(path)
         directories |= {path.parent, *(parent for parent in path.parents if parent.is_relative_to(layout.data))}
     for directory in directories:  # Fsync them too, so that the new names survive a crash.
-        sync(directory)
+        fsync_path(directory)

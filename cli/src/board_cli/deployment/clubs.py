@@ -7,6 +7,7 @@ from contextlib import closing
 from servicekit.runtime import debug_mode
 
 from board_cli.deployment.layout import Layout
+from board_cli.files import write_atomically
 from board_cli.services import SERVICES
 
 STORED_AS_CLUB = f"{debug_mode.CLUB_OBJECTION}, by its site settings"
@@ -30,7 +31,7 @@ def is_stored_as_club(layout: Layout) -> bool:
 def remember_objection(layout: Layout) -> None:
     """Store the objection of this start, because a later command may run in a shell without the board's variables."""
     if reason := objection(layout):
-        layout.paths.club_objection_file.write_text(reason, "utf-8")
+        write_atomically(layout.paths.club_objection_file, reason)
     else:
         layout.paths.club_objection_file.unlink(missing_ok=True)
 

@@ -4,6 +4,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+from board_cli.files import write_atomically
+
 FILE = Path("keys", "origin.json")  # Stored with the keys, so that every copy and backup of the board includes it.
 
 
@@ -20,7 +22,7 @@ def note_unknown(data: Path) -> None:
 def _write(data: Path, directory: str, port_base: int) -> None:
     if not (data / FILE).exists():
         (data / FILE).parent.mkdir(mode=0o700, exist_ok=True)
-        (data / FILE).write_text(json.dumps({"directory": directory, "port_base": port_base}) + "\n")
+        write_atomically(data / FILE, json.dumps({"directory": directory, "port_base": port_base}) + "\n")
 
 
 def place(data: Path, port_base: int) -> dict[str, Any]:

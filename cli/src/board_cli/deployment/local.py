@@ -7,7 +7,6 @@ from board_cli.deployment import first_location, uploads_record
 from board_cli.deployment.interface import Deployment
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.ports import PORT_BASE
-from board_cli.files import sync
 from board_cli.installation import PROGRAM
 from board_cli.services import Service
 
@@ -72,6 +71,5 @@ class LocalDeployment(Deployment):
 
     def record_restore(self, layout: Layout, bucket: str) -> None:
         first_location.note_unknown(layout.data)  # Marks the board as a copy, if the backup does not say where it came from.
-        sync((layout.data / first_location.FILE).parent)
         if bucket:
             uploads_record.write(layout.data, uploads_record.Record(bucket, directory=str(layout.data)))

@@ -9,8 +9,10 @@ import os
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from tinykraft_wire.macos import fsync_path
+
 from board_cli.errors import CliError
-from board_cli.files import sync, write_atomically
+from board_cli.files import write_atomically
 from board_cli.installation import PROGRAM
 
 FILE = "brokers.json"
@@ -59,7 +61,7 @@ class Membership:
         try:
             if self == Membership.initial(self.initial_count):
                 path.unlink(missing_ok=True)
-                sync(data)
+                fsync_path(data)
             else:
                 write_atomically(path, json.dumps(asdict(self)) + "\n")
         except OSError as error:

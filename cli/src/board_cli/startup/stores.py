@@ -11,6 +11,7 @@ import uuid
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKERS
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 from board_cli.processes.activity import wait_for_exit
 from board_cli.processes.child import LOG_TAIL_LINES
 from board_cli.processes.launching import Fork, launch
@@ -19,23 +20,17 @@ from board_cli.startup.steps import STEP_TIMEOUT_SECONDS, Check
 
 MANAGE_TIMEOUT_SECONDS = 120  # It counts only idle time, because migrating a large table takes longer.
 LOG_CHECK_SECONDS = 30  # The board is down meanwhile, and its workers make the same check once they run.
-ZEROS_BYTES_MAX = 1 << 20  # ext4 leaves at most the rest of one block.
 
 
 def name_cluster(layout: Layout) -> None:
     """Choose the id of a cluster of several brokers, once: before the first of them formats its directory."""
     if len(layout.broker_ids) > 1 and not layout.paths.cluster_id_file.exists():
         cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
-        layout.paths.cluster_id_file.write_text(cluster_id + "\n")
+        write_atomically(layout.paths.cluster_id_file, cluster_id + "\n")
 
 
 def prepare_recovery(layout: Layout) -> None:
-    """Let Valkey and the brokers start on damaged files. None of them may be running."""
-    # Valkey accepts an append-only file that is cut short, but not the zeros that a power cut can leave at its end.
-    for path in layout.data.glob("valkey/appendonlydir/*.incr.aof"):
-        with path.open("r+b") as file:
-            tail_start = file.seek(max(0, path.stat().st_size - ZEROS_BYTES_MAX))
-            file.truncate(tail_start + len(file.read().rstrip(b"\0")))
+    """Let the brokers start on damaged files. None of them may be running."""
     # Without these two files a broker checks every batch, and cuts a log at the damage, which the services then report.
     if layout.low_memory and len(layout.broker_ids) < BROKERS:  # A large server's log may be too long for that.
         for directory in map(layout.broker_directory, layout.broker_ids):

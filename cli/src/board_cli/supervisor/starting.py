@@ -11,7 +11,7 @@ from board_cli.errors import CliError
 from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES
-from board_cli.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice
+from board_cli.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice, valkey_repair
 from board_cli.startup.preconditions import CLUSTER_FILE, check_ports
 from board_cli.startup.steps import Check, Say, run_in_fork
 from board_cli.supervisor.children import Children
@@ -45,7 +45,8 @@ class Starter:
     def start(self) -> None:
         """Start each stage and wait until it is ready. Keys, tables and topics are created in stage 0, before any service."""
         check_ports(self._layout)
-        valkey_choice.choose(self._layout.data, self._say)  # Without a usable server, nothing is started or changed.
+        valkey = valkey_choice.choose(self._layout.data, self._say)  # Without a usable server, nothing is started or changed.
+        valkey_repair.repair(self._layout.data / "valkey", valkey.path)
         if self._layout.low_memory and bytecode.MISSING.exists():
             self._say("compiling bytecode (once), which saves memory")
             run_in_fork(bytecode.compile_libraries, self._monitor.during("compiling bytecode"), self._say)

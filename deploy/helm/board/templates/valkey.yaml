@@ -28,6 +28,8 @@ spec:
             - sh
             - -ec
             - |
+              cd /data
+              {{- .Files.Get "files/repair-aof.sh" | nindent 14 }}
               exec valkey-server - <<END
               requirepass $REDISCLI_AUTH
               dir /data

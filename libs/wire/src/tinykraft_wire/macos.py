@@ -3,6 +3,7 @@
 import errno
 import os
 import sys
+from pathlib import Path
 
 if sys.platform == "darwin":
     import fcntl
@@ -20,6 +21,18 @@ def full_fsync(descriptor: int) -> None:
         except OSError as error:
             if error.errno not in (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY):  # A network share lacks it.
                 raise
+
+
+def fsync_path(path: Path) -> None:
+    """Like `full_fsync`, by name. Fsync a directory after creating, renaming or deleting a file in it. Raises OSError."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        full_fsync(descriptor)
+    except OSError as error:
+        if error.errno != errno.EINVAL or not path.is_dir():  # Some network file systems cannot fsync a directory.
+            raise
+    finally:
+        os.close(descriptor)
 
 
 def raise_open_files_limit() -> None:

@@ -9,11 +9,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from tinykraft_wire.macos import fsync_path
+
 from board_cli.deployment import lock
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
-from board_cli.files import sync
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.startup.preconditions import DISK_HAS, FREE_BYTES_MIN
@@ -86,10 +87,10 @@ def _marked(layout: Layout) -> Iterator[None]:
         _clear(layout)
     layout.paths.restore_marker.touch()
     try:
-        sync(layout.data)
+        fsync_path(layout.data)
         yield
         layout.paths.republish_marker.touch()  # Makes the next start fill the Kafka log from the restored databases.
-        sync(layout.data)
+        fsync_path(layout.data)
     except BaseException:
         # In containers the rows are in PostgreSQL, which this cannot clear, so the restore marker stays.
         if deployment().has_database_files:
@@ -98,7 +99,7 @@ def _marked(layout: Layout) -> Iterator[None]:
                 layout.paths.restore_marker.unlink()
         raise
     layout.paths.restore_marker.unlink()
-    sync(layout.data)
+    fsync_path(layout.data)
 
 
 def _restored(layout: Layout) -> list[Path]:

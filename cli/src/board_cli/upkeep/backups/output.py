@@ -11,9 +11,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from tinykraft_wire.macos import fsync_path, full_fsync
+
 from board_cli.deployment.current import deployment
 from board_cli.errors import CliError
-from board_cli.files import sync
 from board_cli.installation import PROGRAM
 from board_cli.startup.preconditions import FREE_BYTES_MIN
 
@@ -33,10 +34,14 @@ def standard_output(command: str = "backup") -> Iterator[Write]:
         program = PROGRAM.replace(" --rm ", " --rm -T ")  # Under Docker Compose, -T turns the container's terminal off.
         raise CliError(f"an archive is not written to a terminal; send it to a file: {program} {command} - > FILE")
     with open(sys.stdout.fileno(), "wb", closefd=False) as file:
-        if stat.S_ISREG(os.fstat(file.fileno()).st_mode):
+        is_file = stat.S_ISREG(os.fstat(file.fileno()).st_mode)
+        if is_file:
             with suppress(OSError):  # The file belongs to another user, or its file system has no modes.
                 os.fchmod(file.fileno(), 0o600)
         yield file.write
+        if is_file:
+            file.flush()
+            full_fsync(file.fileno())
 
 
 @contextmanager
@@ -69,7 +74,7 @@ def new_file(
 
             yield write
             file.flush()
-            sync(Path(draft))
+            fsync_path(Path(draft))
             if verify is not None:
                 verify(Path(draft))
             _give_name(draft, path, command)
@@ -81,7 +86,7 @@ def new_file(
 def _sync_name(path: Path) -> None:
     """Make the file's name survive a power cut. If the disk fails, remove the file and raise OSError."""
     try:
-        sync(path.parent)
+        fsync_path(path.parent)
     except OSError as error:
         # Other errors mean that this directory cannot be fsynced at all, as on some network file systems.
         if error.errno in (errno.EIO, *NO_ROOM_ERRNOS):

@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
+from tinykraft_wire.macos import fsync_path
+
 from board_cli.deployment.layout import Layout
 from board_cli.drills import drill_lock
 from board_cli.processes.log_rotation import ROTATED_SUFFIX
@@ -35,10 +37,13 @@ def empty_logs(layout: Layout) -> None:
             path.write_bytes(b"")
             with path.open("a") as log:
                 log.write(f"emptied by the purge at {datetime.now(UTC).isoformat(timespec='seconds')}\n")
+            fsync_path(path)
     # This comes last, because a concurrent rotation may have copied a log just before it was truncated.
     for path in layout.paths.log_directory.glob(f"*.log{ROTATED_SUFFIX}"):
         if not path.name.startswith(KEPT_LOGS):
             path.unlink(missing_ok=True)
+    if layout.paths.log_directory.exists():
+        fsync_path(layout.paths.log_directory)
 
 
 def remove_drill_report(layout: Layout) -> None:

@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from servicekit.rest.identity import KEY_VARIABLE, Caller, sign
 from servicekit.runtime import environment
-from tinykraft_wire.macos import full_fsync
+from tinykraft_wire.macos import fsync_path, full_fsync
 
 from board_web import deployment
 from board_web.accounts.models import User
@@ -96,7 +96,7 @@ def make_absent() -> list[Path]:
 
 
 def _write(path: Path, content: bytes, *, mode: int) -> None:
-    """Write the file atomically, so that a concurrent reader never sees half a key."""
+    """Write the file durably and atomically, so that a concurrent reader never sees half a key."""
     path.parent.mkdir(parents=True, exist_ok=True)
     draft = path.with_name(f".{path.name}.{os.getpid()}")
     with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "wb") as file:
@@ -104,3 +104,4 @@ def _write(path: Path, content: bytes, *, mode: int) -> None:
         file.flush()
         full_fsync(file.fileno())
     draft.replace(path)
+    fsync_path(path.parent)

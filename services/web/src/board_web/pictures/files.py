@@ -1,9 +1,9 @@
 """Django's hooks for uploaded files: an upload handler with anonymous temporary files, and a storage that fsyncs."""
 
 import errno
-import os
 import shutil
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +11,7 @@ from django.core.files.storage import FileSystemStorage
 from django.core.files.uploadedfile import UploadedFile
 from django.core.files.uploadhandler import FileUploadHandler
 from django.http.multipartparser import MultiPartParser
-from tinykraft_wire.macos import full_fsync
+from tinykraft_wire.macos import fsync_path
 
 from board_web.pictures import file_names
 
@@ -59,7 +59,7 @@ class NamelessUploadHandler(FileUploadHandler):
 
 
 class DurableStorage(FileSystemStorage):
-    """Syncs each file and its directories before `save` returns, so that it is as durable as the row that refers to it."""
+    """Fsyncs before `save` and `delete` return, so that a file is as durable as the row that refers to it."""
 
     def _save(self, name: str, content: Any) -> str:
         root = Path(self.location)
@@ -68,9 +68,10 @@ class DurableStorage(FileSystemStorage):
             raise OSError(errno.ENOSPC, f"less than {FREE_BYTES_MIN >> 20} MiB are free", str(root))
         saved: str = super()._save(name, content)  # type: ignore[misc] # documented, and missing in the stubs
         for path in (root / saved, *(root / parent for parent in Path(saved).parents)):
-            descriptor = os.open(path, os.O_RDONLY)
-            try:
-                full_fsync(descriptor)
-            finally:
-                os.close(descriptor)
+            fsync_path(path)
         return saved
+
+    def delete(self, name: str) -> None:
+        super().delete(name)
+        with suppress(FileNotFoundError):
+            fsync_path(Path(self.path(name)).parent)

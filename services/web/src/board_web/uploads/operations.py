@@ -1,7 +1,6 @@
 """File operations that work on both a directory and an S3 bucket, through Django's storage API. They raise OSError."""
 
 import hashlib
-import os
 import secrets
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -11,6 +10,7 @@ from typing import Any
 from django.core.files import File
 from django.core.files.base import ContentFile
 from django.core.files.storage import FileSystemStorage, Storage, storages
+from tinykraft_wire.macos import fsync_path
 
 from board_web.uploads import locations, names
 
@@ -51,7 +51,8 @@ def replace(storage: Storage, name: str, content: "File[Any]") -> None:
     else:
         saved_name = _save_beside(storage, name, content)
     if saved_name != name:
-        Path(storage.path(saved_name)).replace(storage.path(name))
+        path = Path(storage.path(saved_name)).replace(storage.path(name))
+        fsync_path(path.parent)
 
 
 def _save_beside(storage: Storage, name: str, content: "File[Any]") -> str:
@@ -72,9 +73,6 @@ def duplicate(storage: Storage, name: str, new_name: str) -> None:
         return
     with original:
         replace(storage, new_name, original)
-    if isinstance(storage, FileSystemStorage):
-        with storage.open(new_name, "r+b") as written:
-            os.fsync(written.fileno())
 
 
 def probe(storage: Storage) -> None:
