@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 from tinykraft.clock.simulated import SimulatedClock
-from tinykraft.storage.port import File, InUseError, Lane, ReadError
+from tinykraft.storage.port import FSYNCS_AT_ONCE, File, InUseError, Lane, ReadError
 from tinykraft.storage.simulated import FSYNC_DELAY_MS, STILL_OPEN, NodeDied, SimulatedStorage
 
 SEEDS = range(200)
@@ -344,7 +344,7 @@ def test_surviving_files_predicts_what_every_power_cut_keeps() -> None:
     assert {("/d/checkpoint", b"old"), ("/d/log", b"first")} <= kept
 
 
-def test_fsyncs_come_back_in_order_however_long_each_takes() -> None:
+def test_a_quick_fsync_overtakes_a_slow_one() -> None:
     clock, storage = disk(fsync_delay_ms=50)
     file = storage.open("/d/log")
     done: list[str] = []
@@ -352,9 +352,9 @@ def test_fsyncs_come_back_in_order_however_long_each_takes() -> None:
     storage.fsync_delay_ms = 1
     storage.fsync_soon([file], lambda error: done.append("quick"))
     clock.run_until(49)
-    assert done == []
+    assert done == ["quick"]
     clock.run_until(60)
-    assert done == ["slow", "quick"]
+    assert done == ["quick", "slow"]
 
 
 def test_inside_shows_a_files_content_and_truncation_count() -> None:
@@ -398,7 +398,7 @@ def test_bad_sectors_fail_reads_until_they_are_written_anew() -> None:
     assert storage.read("/d/log") == b"012new"
 
 
-def test_a_thousand_fsyncs_take_a_thousand_times_as_long_as_one() -> None:
+def test_a_lane_serves_several_calls_at_a_time_and_the_files_of_one_call_in_turn() -> None:
     clock, storage = disk(fsync_delay_ms=3)
     done: list[int] = []
     for number in range(1000):
@@ -406,7 +406,7 @@ def test_a_thousand_fsyncs_take_a_thousand_times_as_long_as_one() -> None:
         file.append([b"x"])
         storage.fsync_soon([file], lambda error: done.append(clock.monotonic_ms()))
     clock.run_until(10_000)
-    assert done == [3 * number for number in range(1, 1001)]
+    assert done == [3 * (1 + number // FSYNCS_AT_ONCE) for number in range(1000)]
     began = clock.monotonic_ms()
     files = [storage.open(f"/d/{number}") for number in range(100)]
     for file in files:

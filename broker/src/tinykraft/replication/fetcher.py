@@ -54,7 +54,7 @@ SKEW = (
 REQUEST_SLACK_MS = 30_000
 # A fetch that waits at the leader cannot be recalled when an fsync ends. So the next fetch is delayed up to this long for
 # running fsyncs, unless partitions that need none have traffic.
-FLUSH_HOLD_MS = 50
+FLUSH_HOLD_MS = 40
 # A fetch that is sent during fsyncs may wait only this long at the leader.
 FLUSH_WAIT_MS = 5
 # Each round trip of a move also waits for the other work of both brokers, so a new replica asks for more (docs/adr/0164).

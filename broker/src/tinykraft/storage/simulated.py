@@ -8,8 +8,8 @@ happened in part or as a whole, a replaced file still has its temporary name, an
 The disk has no clock and no randomness of its own, so it is deterministic.
 
 Only fsyncs and reads take time: each file or directory with unsynced changes takes `fsync_delay_ms`, one after the other in each
-lane (an independent queue of fsyncs). Reads take `read_delay_ms` when the bytes are not in memory:
-written or read bytes stay in memory until `drop_caches`.
+call. A lane (an independent queue of fsyncs) serves `FSYNCS_AT_ONCE` calls at a time. Reads take `read_delay_ms` when the bytes
+are not in memory: written or read bytes stay in memory until `drop_caches`.
 
 Writes within one file are never reordered, and fsynced bytes are never damaged; tests flip bits themselves. Windows' rules
 for open files (see `port`) apply with `has_windows_rules`.
@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Literal, Protocol
 
 from tinykraft.metrics import Summary
-from tinykraft.storage.port import File, FsyncError, Fsyncs, InUseError, Lane, OnDone, ReadError
+from tinykraft.storage.port import FSYNCS_AT_ONCE, File, FsyncError, Fsyncs, InUseError, Lane, OnDone, ReadError
 from tinykraft.storage.simulated_files import SimulatedFile, SimulatedLock
 from tinykraft.storage.simulated_nodes import Directory, Inode, Node, RandomSource
 
@@ -68,8 +68,8 @@ class SimulatedStorage:
     def __init__(self, clock: Clock, *, capacity_bytes: int | None = None, fsync_delay_ms: int = FSYNC_DELAY_MS) -> None:
         self._clock = clock
         self.fsync_delay_ms = fsync_delay_ms
-        # By lane: when the last call will be done, and the progress.
-        self._fsyncs_end_ms = dict.fromkeys(Lane, 0)
+        # By lane: when each of its threads will be done, and the progress.
+        self._fsyncs_end_ms = {lane: [0] * FSYNCS_AT_ONCE for lane in Lane}
         self._fsyncs = dict.fromkeys(Lane, Fsyncs(0, 0))
         self._fsync_times = {lane: Summary() for lane in Lane}
         self.open_files_max = OPEN_FILES_MAX
@@ -350,9 +350,15 @@ class SimulatedStorage:
         waiting, count = self._fsyncs[lane]
         self._fsyncs[lane] = Fsyncs(waiting + 1, count)
         dirty = sum(inode.is_dirty for inode, _ in synced) + sum(bool(directory.operations) for directory in found)
-        self.event_counts["fsync behind a long queue"] += self._fsyncs_end_ms[lane] >= self._clock.monotonic_ms() + LONG_QUEUE_MS
-        self.delay_fsyncs(max(1, dirty) * self.fsync_delay_ms, lane)
-        self._clock.call_at(self._fsyncs_end_ms[lane], finish)
+        self._clock.call_at(self._occupy_thread(lane, max(1, dirty) * self.fsync_delay_ms), finish)
+
+    def _occupy_thread(self, lane: Lane, duration_ms: int) -> int:
+        """Give work to the lane's thread that is free first, and return when that work ends."""
+        ends_ms, now_ms = self._fsyncs_end_ms[lane], self._clock.monotonic_ms()
+        thread = ends_ms.index(min(ends_ms))
+        self.event_counts["fsync behind a long queue"] += ends_ms[thread] >= now_ms + LONG_QUEUE_MS
+        ends_ms[thread] = max(ends_ms[thread], now_ms) + duration_ms
+        return ends_ms[thread]
 
     def fsyncs(self, lane: Lane) -> Fsyncs:
         return self._fsyncs[lane]
@@ -384,11 +390,12 @@ class SimulatedStorage:
 
     def delay_fsyncs(self, duration_ms: int, lane: Lane = Lane.PARTITIONS) -> None:
         """Make the queue of this lane longer by `duration_ms`."""
-        self._fsyncs_end_ms[lane] = max(self._fsyncs_end_ms[lane], self._clock.monotonic_ms()) + duration_ms
+        now_ms = self._clock.monotonic_ms()
+        self._fsyncs_end_ms[lane] = [max(end_ms, now_ms) + duration_ms for end_ms in self._fsyncs_end_ms[lane]]
 
     @property
     def queued_fsyncs_ms(self) -> int:
-        return max(0, max(self._fsyncs_end_ms.values()) - self._clock.monotonic_ms())
+        return max(0, max(map(max, self._fsyncs_end_ms.values())) - self._clock.monotonic_ms())
 
     # Crashes.
 
