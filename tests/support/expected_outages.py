@@ -98,6 +98,7 @@ def expect_lost_data() -> None:
     """The log, a database or Valkey is empty or older than the others."""
     expect("*", r"Run `board republish`|then run `board republish`|has lost its database")
     expect("*", r"is read from its beginning|records of \S+ are lost|was replaced, or this is another|everything is read again")
+    expect("*", r"has changed below the position|may still have events that the log has lost")
     expect("*", r"offset reset .*Offset out of range")
     expect_repairs()
 

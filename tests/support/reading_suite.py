@@ -73,7 +73,7 @@ def contents(client: Redis, prefix: str) -> dict[str, object]:
     found: dict[str, object] = {}
     for key in client.scan_iter(f"{prefix}:*", count=1000):
         name = key.removeprefix(prefix)
-        if not name.startswith((":ends", ":event:", ":last-event-ms")):
+        if not name.startswith((":ends", ":event:", ":last-event-ms", ":last-record:")):
             key_type = client.type(key)
             if key_type == "zset":
                 found[name] = client.zrange(key, 0, -1, withscores=True)

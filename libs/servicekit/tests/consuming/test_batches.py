@@ -22,6 +22,8 @@ from servicekit.consuming.applying import RecordProcessor
 from servicekit.consuming.assignment import Assignment
 from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.failures import FailedRecords
+from servicekit.consuming.last_records import LastRecord
+from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.progress import ReadingProgress
 from servicekit.consuming.retries import Retries, RetryPolicy
 from servicekit.correlation import current_id
@@ -97,11 +99,14 @@ class Member:
     def __init__(self, projection):
         positions = projection.store.begin(PARTITIONS)
         commits = OffsetCommits(positions)
-        self.progress = ReadingProgress(projection, positions, commits)
+        overlap = Overlap("", "group", projection.store, positions)
+        self.progress = ReadingProgress(projection, positions, overlap, commits)
         self.dead_letters = []
-        failed = FailedRecords(projection, positions, commits, Retries(RetryPolicy(delays=())), self)
-        self.assignment = Assignment(projection, positions, commits, self.progress, failed, continuity=None)
-        self._processor = RecordProcessor("group", projection, self.assignment, self.progress, failed, redundant=None)
+        failed = FailedRecords(projection, positions, commits, Retries(RetryPolicy(delays=())), self, overlap=overlap)
+        self.assignment = Assignment(projection, positions, commits, self.progress, failed, overlap=overlap, continuity=None)
+        self._processor = RecordProcessor(
+            "group", projection, self.assignment, self.progress, failed, overlap=overlap, redundant=None
+        )
 
     def send(self, message, reason):
         self.dead_letters.append((message.partition(), message.offset()))
@@ -123,6 +128,8 @@ def outcome(server, polls):
         updates = [json.loads(text) for text in iter(lambda: channel.get_message(timeout=30)["data"], "end")]
         readers = {"string": client.get, "hash": client.hgetall, "zset": lambda key: client.zrange(key, 0, -1, withscores=True)}
         stored = {key.removeprefix(name): readers[client.type(key)](key) for key in client.keys(f"{name}:*")}
+    # A last record also says when it was read.
+    stored |= {key: LastRecord.parse(text)[:3] for key, text in stored.items() if ":last-record:" in key}
     return {"stored": stored, "updates": updates, "dead": member.dead_letters, "ends": member.progress._at_end}
 
 

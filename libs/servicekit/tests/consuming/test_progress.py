@@ -2,6 +2,7 @@
 
 from unittest.mock import Mock
 
+from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.progress import ReadingProgress
 
 PARTITION = ("topic", 0)
@@ -10,7 +11,8 @@ PARTITION = ("topic", 0)
 def test_consumer_that_was_frozen_reports_no_end_until_the_broker_confirms_it() -> None:
     projection, consumer = Mock(), Mock()
     consumer.get_watermark_offsets.return_value = (0, 7)
-    progress = ReadingProgress(projection, {PARTITION: 7}, Mock())
+    positions = {PARTITION: 7}
+    progress = ReadingProgress(projection, positions, Overlap("", "group", projection.store, positions), Mock())
 
     def reported_after(seconds: float) -> set[tuple[str, int]]:
         progress._reported_at -= seconds

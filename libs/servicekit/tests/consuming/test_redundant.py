@@ -13,7 +13,6 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Message, Producer, TopicPartition
 from event_histories import posts
 from servicekit.consuming import redundant
-from servicekit.consuming.positions import Step
 from servicekit.consuming.redundant import HEADER
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.envelope import encode
@@ -48,11 +47,11 @@ def test_nothing_is_skipped_across_a_gap_or_while_the_log_start_is_unknown(monke
     start = Mock(return_value=0)
     monkeypatch.setattr(redundant, "Topics", lambda *_: Mock(start=start))
 
-    def step_over(*offsets: int) -> Step | None:
+    def can_skip(*offsets: int) -> bool:
         messages = [Message(offset=offset, headers=[(HEADER, b"0")]) for offset in offsets]
-        return redundant.RedundantRecords("", "group").step_over(("orders", 0), 5, messages)
+        return redundant.RedundantRecords("", "group").can_skip(("orders", 0), 5, messages)
 
-    assert step_over(5, 6) == Step("orders", 0, 5, 7)
-    assert step_over(5, 7) is None
+    assert can_skip(5, 6)
+    assert not can_skip(5, 7)
     start.side_effect = KafkaException(KafkaError(KafkaError._TRANSPORT))
-    assert step_over(5, 6) is None
+    assert not can_skip(5, 6)

@@ -183,19 +183,18 @@ def test_consumer_continues_in_a_newly_swapped_in_generation(kafka, topic, diary
         wait_until(lambda: diary.events("100") == [first.id, second.id], "the next effect")
 
 
-def test_offset_before_the_position_is_accepted_only_when_it_is_fetched_a_second_time(consumer, topic, diary, store) -> None:
-    """The client may have fetched the record twice. If it arrives again after a seek, the log really ends before the position."""
+def test_offset_before_the_position_is_never_applied(consumer, topic, diary, store) -> None:
+    """The client may have fetched the record twice. Whether the log went back is decided after the consumer's seek."""
     store.begin([(topic, 0)])
     store.skip(Step(topic, 0, 0, 9))
     consumer._assignment.positions[topic, 0] = 9
     event = History("100").create()
     poll = [Message(topic=topic, partition=0, offset=5, key=b"100", value=encode(event))]
-    with pytest.raises(PositionMoved):
-        consumer._records.process(None, poll, threading.Event())
+    for _ in range(2):
+        with pytest.raises(PositionMoved):
+            consumer._records.process(None, poll, threading.Event())
+    assert diary.events("100") == []
     assert store.positions([(topic, 0)]) == {(topic, 0): 9}
-    consumer._records.process(None, poll, threading.Event())
-    assert diary.events("100") == [event.id]
-    assert store.positions([(topic, 0)]) == {(topic, 0): 6}
 
 
 def test_failed_commit_is_repeated_when_the_broker_is_back(kafka_at, name, diary, running) -> None:

@@ -1,6 +1,6 @@
 """Stores the Kafka offsets (positions) of the search index in its database, so that both change in one transaction.
 
-The consumer calls `IndexPositions` through the protocols `Positions`, `PositionsWithIds`, `StartsOver` and `KeepsProgress` of
+The consumer calls `IndexPositions` through the protocol `Positions` and its optional interfaces, such as `StartsOver`, of
 `servicekit.consuming`. A generation is one copy of the index, and its shape is the version of its format (see `tables`). A `Step`
 is a compare-and-set of one partition's offset, from `expected` to `next`. `guarded()` turns database outages into DependencyDown.
 """
@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from django.db import connection
+from servicekit.consuming.last_records import LastRecord, to_text
 from servicekit.consuming.positions import NewerShape, Partition, PositionMoved, Progress, Step
 from servicekit.inbox.outages import guarded
 
@@ -88,6 +89,12 @@ class IndexPositions:
         stored = self.with_ids(partitions)
         return {partition: stored[partition][0] if partition in stored else None for partition in partitions}
 
+    def last_records(self, partitions: Sequence[Partition]) -> dict[Partition, LastRecord | None]:
+        """Return the last record before each position, which reveals a log that went back."""
+        with guarded():
+            rows = run(f"SELECT topic, number, last_record FROM {self._table}")  # noqa: S608 - fixed names
+        return {(topic, number): LastRecord.parse(text) for topic, number, text in rows if (topic, number) in partitions}
+
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:  # Stores offset 0 for new partitions.
         wanted = sorted(partitions)
         with self.writing():
@@ -97,11 +104,12 @@ class IndexPositions:
 
     def take(self, step: Step) -> None:
         """Advance a position, inside `writing`. Raises PositionMoved if the stored one is not the expected one."""
-        if not self._set((step.topic, step.partition), step.expected, "next_offset = %s", step.next):
-            raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
+        self._move(step, "last_record = %s", to_text(step.last_record))
 
-    def _set(self, partition: Partition, expected: int, changes: str, *values: object) -> bool:
-        return bool(run(f"{self._update(changes)} RETURNING 1", [*values, *partition, expected]))
+    def _move(self, step: Step, changes: str, *values: object) -> None:
+        update = self._update(f"next_offset = %s, {changes}")
+        if not run(f"{update} RETURNING 1", [step.next, *values, step.topic, step.partition, step.expected]):
+            raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 
     def _update(self, changes: str) -> str:
         return f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s"  # noqa: S608 - callers pass literal SQL
@@ -113,8 +121,7 @@ class IndexPositions:
     def bind(self, step: Step, topic_id: str) -> None:
         """Advance the position and store the topic's id. The percentage in `freshness` counts from this offset on."""
         with self.writing():
-            self.take(step)
-            self._set((step.topic, step.partition), step.next, "topic_id = %s, first_offset = next_offset", topic_id)
+            self._move(step, "topic_id = %s, first_offset = %s", topic_id, step.next)
 
     def start_over(self) -> None:
         with guarded(), self._generation.engine.writing():

@@ -14,9 +14,9 @@ from django.db import connection
 from search.engines import STEP_PAGES, Engine, engine, run
 
 TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]  # Those of the group in consumers.py. The index stores a position in each.
-# The shape is the version of the index's format. Increase the 4 when you change the tables or the tokenization; a new optional
+# The shape is the version of the index's format. Increase the 5 when you change the tables or the tokenization; a new optional
 # text field increases SHAPE automatically. The worker empties an index of an older shape and reads the Kafka log again.
-SHAPE = 4 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
+SHAPE = 5 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
 # An index whose position table has no column `shape` has this one. Migration 0001 creates such an index.
 OLDEST_SHAPE = 1
 TEXTS = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))  # The columns with what people wrote. Articles and comments share them.
@@ -30,7 +30,7 @@ _ENTRY = f"""
 _POSITION = """
     topic text NOT NULL, number integer NOT NULL, topic_id text NOT NULL DEFAULT '',
     first_offset bigint NOT NULL DEFAULT 0, next_offset bigint NOT NULL DEFAULT 0, end_offset bigint NOT NULL DEFAULT 0,
-    current_ms bigint, shape integer NOT NULL DEFAULT {shape}, PRIMARY KEY (topic, number)
+    current_ms bigint, last_record text NOT NULL DEFAULT '', shape integer NOT NULL DEFAULT {shape}, PRIMARY KEY (topic, number)
 """
 
 

@@ -9,7 +9,7 @@ process there.
 import logging
 import threading
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from itertools import groupby
@@ -19,6 +19,7 @@ from confluent_kafka import Consumer, KafkaException, Message
 from servicekit.consuming.assignment import Assignment
 from servicekit.consuming.batches import Batch, TakesBatches, leading_batch, with_ends_last
 from servicekit.consuming.failures import FailedRecords
+from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.positions import (
     BatchRefused,
     DependencyDown,
@@ -44,9 +45,8 @@ log = logging.getLogger(__name__)
 STORE_ERRORS = (PositionMoved, DependencyDown, NewerShape, StoreBroken)
 
 
-def write_batch(projection: Projection, batch: Batch, positions: Mapping[Partition, int]) -> None:
-    """Run the handlers of a batch, and move its partitions on from `positions`, in one transaction of the projection."""
-    steps = [Step(*partition, positions[partition], after) for partition, after in batch.positions.items()]
+def write_batch(projection: Projection, batch: Batch, steps: Sequence[Step]) -> None:
+    """Run the handlers of a batch, and make the step of each of its partitions, in one transaction of the projection."""
     if batch.envelopes:
         crash_points.reach("consumer.before-effect")
     if len(batch) > 1:
@@ -74,9 +74,10 @@ class RecordProcessor:
         progress: ReadingProgress,
         failed: FailedRecords,
         *,
+        overlap: Overlap,
         redundant: RedundantRecords | None,
     ) -> None:
-        self._group, self._projection = group, projection
+        self._group, self._projection, self._overlap = group, projection, overlap
         self._assignment, self._progress, self._failed, self._redundant = assignment, progress, failed, redundant
         self._decode = decoder_of(projection)
         self._takes_batches = isinstance(projection, TakesBatches)
@@ -92,9 +93,10 @@ class RecordProcessor:
                 return
             run = list(group)
             position = self._ready_positions().get(partition)
-            if header and position is not None and (step := self._redundant.step_over(partition, position, run)):
+            if header and position is not None and self._redundant.can_skip(partition, position, run):
+                step = self._overlap.step(partition, run[-1])
                 self._projection.store.skip(step)
-                self._advance({partition: step.next})
+                self._advance([step])
             else:
                 self._process(consumer, run, stop)
 
@@ -127,8 +129,7 @@ class RecordProcessor:
         """Apply as many leading records as fit into one transaction, and return their number."""
         first = messages[0]
         partition = partition_of(first)
-        self._assignment.check_range(consumer, first)
-        self._assignment.check_gap(partition, int(first.offset() or 0))
+        self._assignment.check_offset(consumer, first)
         self._progress.left_end(partition)
         self._progress.stalls.trying(partition, self._assignment.positions[partition])  # /readyz names it if the batch hangs.
         positions = self._ready_positions()
@@ -139,9 +140,10 @@ class RecordProcessor:
         except Exception as error:  # noqa: BLE001 - the record is retried or becomes a dead letter
             self._fail(first, None, error)
             return 1
+        steps = [self._overlap.step(*last) for last in batch.last.items()]
         try:
             with self._traced(batch):
-                write_batch(self._projection, batch, positions)
+                write_batch(self._projection, batch, steps)
         except STORE_ERRORS:
             raise
         except Exception as error:
@@ -158,25 +160,25 @@ class RecordProcessor:
             self.skipped_unknown += len(batch.skipped)
             if batch.envelopes:
                 self._failed.note_success()
-            self._advance(batch.positions)
+            self._advance(steps)
         return len(batch)
 
     def _fail(self, message: Message, envelope: Envelope | None, error: Exception) -> None:
         """Schedule the record's retry, or send its dead letter. Without an `envelope`, the record could not be decoded."""
         partition = partition_of(message)
-        step = Step(*partition, self._assignment.positions[partition], int(message.offset() or 0) + 1)
+        step = self._overlap.step(partition, message)
         if envelope is None and isinstance(error, BadEvent):
             self._failed.dead_letter(message, step, str(error))
         else:
             self._failed.retry_or_dead_letter(message, step, envelope, error)
         if not self._failed.is_waiting(partition):
-            self._advance({partition: step.next})
+            self._advance([step])
 
-    def _advance(self, positions: Mapping[Partition, int]) -> None:
-        """Note that the store has these positions now."""
-        for partition, position in positions.items():
-            self._assignment.advance(partition, position)
-            self._progress.left_end(partition)
+    def _advance(self, steps: Sequence[Step]) -> None:
+        """Note that the store has made these steps."""
+        for step in steps:
+            self._assignment.advance(step)
+            self._progress.left_end((step.topic, step.partition))
         crash_points.reach("consumer.after-effect-before-commit")
 
     def _reach_end(self, consumer: Consumer, notice: Message) -> None:
@@ -184,14 +186,13 @@ class RecordProcessor:
 
         They take up offsets but are never delivered, so the position would otherwise stay below the end and look like lag.
         """
-        self._assignment.check_range(consumer, notice)
+        self._assignment.check_offset(consumer, notice)
         partition, end = partition_of(notice), int(notice.offset() or 0)
         position = self._assignment.positions[partition]
-        if end > position:
-            self._assignment.check_gap(partition, end)
-            if self._assignment.is_next(consumer, partition, position, end):
-                self._projection.store.skip(Step(*partition, position, end))
-                self._assignment.advance(partition, end)
+        if end > position and self._assignment.is_next(consumer, partition, position, end):
+            step = self._overlap.step(partition, end)
+            self._projection.store.skip(step)
+            self._assignment.advance(step)
         self._progress.reached_end(partition)
 
     def _ready_positions(self) -> dict[Partition, int]:

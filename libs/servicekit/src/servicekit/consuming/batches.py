@@ -33,9 +33,9 @@ class TakesBatches(Protocol):
 
 @dataclass
 class Batch:
-    """The leading records of a poll, the `positions` after them, and the `skipped` records, whose types have no handler."""
+    """The leading records of a poll, the `last` one of each partition, and the `skipped` ones, whose types have no handler."""
 
-    positions: dict[Partition, int] = field(default_factory=dict)
+    last: dict[Partition, Message] = field(default_factory=dict)
     envelopes: list[Envelope] = field(default_factory=list)
     skipped: list[Message] = field(default_factory=list)
 
@@ -61,9 +61,10 @@ def leading_batch(
             break
         record = Record.of(message)
         partition = (record.topic, record.partition)
-        position = batch.positions.get(partition, positions.get(partition))
+        previous = batch.last.get(partition)
+        position = positions.get(partition) if previous is None else (previous.offset() or 0) + 1
         size += len(record.value or b"")
-        is_first = not batch.positions
+        is_first = not batch.last
         if not is_first and (position is None or not is_next(partition, position, record.offset) or size > _BYTES_MAX):
             break
         try:
@@ -74,7 +75,7 @@ def leading_batch(
             if is_first:
                 raise
             break
-        batch.positions[partition] = record.offset + 1
+        batch.last[partition] = message
     return batch
 
 

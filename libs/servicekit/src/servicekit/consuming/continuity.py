@@ -1,9 +1,10 @@
-"""Detects that a Kafka topic was recreated or truncated, so that a consumer's stored positions (offsets) are no longer valid.
+"""Detects that a Kafka topic was recreated or has lost its beginning, which invalidates a consumer's stored positions (offsets).
 
 A consumer keeps its positions in its own store (a database), and each change of one is a `Step`, a compare-and-set from the
 expected offset to the next. A record takes effect only after its topic's id has been compared with the stored one. A recreated
 topic is read from its beginning. If retention has deleted unread records, the position moves past them, with an error that counts
 them. In both cases a store that implements `StartsOver` is emptied instead, and everything is read again, so its check may wait.
+A log that has lost its end is left to `overlap`.
 """
 
 import logging
@@ -110,26 +111,21 @@ class Continuity:
             raise PositionMoved("new positions begin where their logs begin")
 
     def check_range(self, consumer: Consumer, partition: Partition, position: int) -> None:
-        """Check that `position` is still within the log. Call it when a record has another offset than expected.
+        """Check that `position` is not before the log's start. Call it when a record has a higher offset than expected.
 
-        A gap within the log is no loss, because compaction and transactions leave gaps. A position outside the log is moved to
+        A gap within the log is no loss, because compaction and transactions leave gaps. A position before the log is moved to
         the log's start, and PositionMoved is raised, or TopicChanged if the store starts over.
         """
         offsets = self._offsets(partition)
-        if offsets.start <= position <= offsets.stop:
+        if offsets.start <= position:
             return
         partition_name = f"{partition[0]}-{partition[1]}"
         self._start_over_if_mirror(f"{partition_name} has offsets {offsets.start} to {offsets.stop}, and not {position}")
         self._store.skip(Step(*partition, position, offsets.start))
-        if position < offsets.start:
-            count = offsets.start - position
-            self.lost[partition] = self.lost.get(partition, 0) + count
-            details = f"offsets {position} to {offsets.start - 1} were deleted before they were read; raise the topic's retention"
-            log.error("%d records of %s-%d are lost: %s", count, *partition, details)
-        else:
-            log.error(
-                "%s-%d ends at %d, before the position %d, and is read from its beginning", *partition, offsets.stop, position
-            )
+        count = offsets.start - position
+        self.lost[partition] = self.lost.get(partition, 0) + count
+        details = f"offsets {position} to {offsets.start - 1} were deleted before they were read; raise the topic's retention"
+        log.error("%d records of %s-%d are lost: %s", count, *partition, details)
         raise PositionMoved(f"{partition_name} begins at {offsets.start}")
 
     def _offsets(self, partition: Partition) -> range:

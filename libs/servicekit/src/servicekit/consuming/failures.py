@@ -12,6 +12,7 @@ from confluent_kafka import Consumer, Message, TopicPartition
 
 from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.dead_letters import DeadLetters
+from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.positions import Partition, Projection, Step
 from servicekit.consuming.retries import Retries, RetryLater
 from servicekit.envelope import Envelope
@@ -35,9 +36,11 @@ class FailedRecords:
         commits: OffsetCommits,
         retries: Retries,
         dead_letters: DeadLetters,
+        *,
+        overlap: Overlap,
     ) -> None:
         self._projection, self._positions, self._commits = projection, positions, commits
-        self._retries, self._dead_letters = retries, dead_letters
+        self._overlap, self._retries, self._dead_letters = overlap, retries, dead_letters
         self.paused: set[Partition] = set()  # The partitions that the client has paused for a retry.
         self._dead_in_a_row = 0
 
@@ -113,7 +116,7 @@ class FailedRecords:
         if newly_waiting := waiting - self.paused:
             consumer.pause([TopicPartition(*partition) for partition in newly_waiting])
         for partition in self.paused - waiting:
-            consumer.seek(TopicPartition(*partition, self._positions[partition]))
+            self._overlap.seek(consumer, [partition])
             consumer.resume([TopicPartition(*partition)])
             self._commits.add_urgent([partition])
         self.paused = waiting

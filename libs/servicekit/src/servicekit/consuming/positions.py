@@ -4,11 +4,16 @@ A position is the offset of the next record to apply in a partition. It is store
 by compare-and-set, so a consumer with an outdated position cannot apply a record twice or skip one.
 """
 
-from collections.abc import Container, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import NamedTuple, Protocol, runtime_checkable
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, NamedTuple, Protocol, runtime_checkable
 
+from servicekit.consuming.last_records import LastRecord
 from servicekit.envelope import Envelope
+
+if TYPE_CHECKING:
+    from confluent_kafka import Message
 
 Partition = tuple[str, int]
 """A topic's name and the number of one of its partitions."""
@@ -20,7 +25,8 @@ class Step:
 
     `is_repeated` marks the replay of a dead letter. The consumer has already passed that record, so the position is neither
     checked nor changed. `is_restated` marks a record that only repeats the publisher's current state. The store announces such a
-    record to live pages only if it changes something. `event` describes the record in that announcement.
+    record to live pages only if it changes something. `event` describes the record in that announcement. `last_record` is for the
+    stores of servicekit, which keep it to notice a log that has changed while the consumer was stopped.
     """
 
     topic: str
@@ -30,6 +36,14 @@ class Step:
     is_repeated: bool = False
     is_restated: bool = False
     event: Mapping[str, str] | None = None
+    last_record: LastRecord | None = field(default=None, compare=False, repr=False)
+
+
+def step_to(partition: Partition, position: int, last: LastRecord | None, to: "Message | int") -> Step:
+    """Return the step from `position`, whose last record is `last`, past the record `to`, or to that offset over no record."""
+    last = last or LastRecord.unread(position)
+    last = last._replace(position=to) if isinstance(to, int) else last.after(to)
+    return Step(*partition, position, last.position, last_record=last)
 
 
 class Positions(Protocol):
@@ -85,6 +99,22 @@ class KeepsProgress(Protocol):
 
     def note_progress(self, progress: Mapping[Partition, Progress]) -> None:
         """Receive the progress in all assigned partitions, about once a second. Raises DependencyDown if the store is down."""
+
+
+@runtime_checkable
+class KeepsLastRecords(Protocol):
+    """An optional interface of a store that writes each step's `last_record` together with the position."""
+
+    def last_records(self, partitions: Sequence[Partition]) -> Mapping[Partition, LastRecord | None]:
+        """Return what is stored for these partitions. Raises DependencyDown if the store is not available."""
+
+
+@runtime_checkable
+class Rewinds(Protocol):
+    """An optional interface of a store that has a say when a log has changed. Without it, the whole partition is read again."""
+
+    def prepare_rewind(self, last: LastRecord | None, offset_at: Callable[[datetime], int]) -> int:
+        """Return the offset from which to read again. `offset_at` finds the first record from a time on."""
 
 
 class PositionMoved(Exception):

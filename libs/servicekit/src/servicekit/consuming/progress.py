@@ -3,22 +3,21 @@
 The report goes to the projection's store, where readers learn how current their data is, and to the stall detector of /readyz.
 """
 
-import logging
 import time
 from collections.abc import Iterable, Mapping, Sequence
 
-from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
+from confluent_kafka import Consumer, Message, TopicPartition
 
 from servicekit.consuming.commits import EARLY_SECONDS, OffsetCommits
+from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.positions import KeepsProgress, Partition, PositionMoved, Progress, Projection
 from servicekit.consuming.records import partition_of
 from servicekit.consuming.stalls import StallWatch
 from servicekit.runtime.project import consumer_stall_seconds
 
-log = logging.getLogger(__name__)
 # How often the consumer reports its progress and, when idle, compares its positions with the stored ones.
 CHECK_SECONDS = 1.0
-_FROZEN_SECONDS = 5.0  # A longer gap between two reports means that the consumer was frozen or blocked.
+FROZEN_SECONDS = 5.0  # A longer gap between two reports means that the consumer was frozen or blocked.
 
 
 def known_ends(consumer: Consumer, messages: Sequence[Message]) -> dict[Partition, int]:
@@ -34,12 +33,13 @@ def _cached_ends(consumer: Consumer, partitions: Iterable[Partition]) -> dict[Pa
 class ReadingProgress:
     """Compares `positions`, the next offsets of the assigned partitions, with the ends of their logs."""
 
-    def __init__(self, projection: Projection, positions: Mapping[Partition, int], commits: OffsetCommits) -> None:
-        self._projection, self._positions, self._commits = projection, positions, commits
+    def __init__(
+        self, projection: Projection, positions: Mapping[Partition, int], overlap: Overlap, commits: OffsetCommits
+    ) -> None:
+        self._projection, self._positions, self._overlap, self._commits = projection, positions, overlap, commits
         self.stalls = StallWatch(consumer_stall_seconds())
         self._reported_at = 0.0
         self._at_end: set[Partition] = set()
-        self._ends_are_uncertain = False  # Whether a broker error or a pause may have hidden newer records.
         # Under steady traffic a partition is rarely at its end. These have been there at least once since the last report.
         self._caught_up: set[Partition] = set()
 
@@ -61,11 +61,6 @@ class ReadingProgress:
         self._caught_up |= reached
         self._at_end |= reached
 
-    def on_error(self, error: KafkaError) -> None:
-        """The client's callback for errors of its connections."""
-        log.warning("the broker: %s", error.str())
-        self._ends_are_uncertain = True
-
     def due_at(self) -> float:
         """Return the `time.monotonic` of the next report."""
         return self._reported_at + CHECK_SECONDS
@@ -74,15 +69,13 @@ class ReadingProgress:
         """Report to the store and to the stall detector. Raises PositionMoved if an idle consumer's store has other positions."""
         if time.monotonic() < self.due_at() - EARLY_SECONDS:
             return
-        if self._reported_at and time.monotonic() - self._reported_at > _FROZEN_SECONDS:
+        if self._reported_at and time.monotonic() - self._reported_at > FROZEN_SECONDS:
             # The ends that it reached before the gap must not be reported with the current time.
-            self._ends_are_uncertain = True
+            self._ask_for_ends_again(consumer)
             self._caught_up.clear()
         self._reported_at = time.monotonic()
         if is_idle:
             self._check_stored_positions()
-        if self._ends_are_uncertain:
-            self._ask_for_ends_again(consumer)
         store = self._projection.store
         finished = self._at_end | (self._caught_up & self._positions.keys())
         store.mark_ends(finished)
@@ -106,8 +99,6 @@ class ReadingProgress:
 
     def _ask_for_ends_again(self, consumer: Consumer) -> None:
         """librdkafka reports an end only once, but a seek makes it report the end again as soon as the leader responds."""
-        for partition in self._at_end:
-            consumer.seek(TopicPartition(*partition, self._positions[partition]))
+        self._overlap.seek(consumer, self._at_end)
         self._commits.add_urgent(self._at_end)
         self._at_end.clear()
-        self._ends_are_uncertain = False

@@ -19,8 +19,9 @@ from servicekit.consuming import marks
 from servicekit.consuming.applying import STORE_ERRORS, log_failed_batch, write_batch
 from servicekit.consuming.batches import TakesBatches, leading_batch, with_ends_last
 from servicekit.consuming.failures import DEAD_IN_A_ROW_MAX
+from servicekit.consuming.last_records import LastRecord
 from servicekit.consuming.log_ends import is_end, log_ranges, reader
-from servicekit.consuming.positions import DependencyDown, Partition, Positions, Projection, Step
+from servicekit.consuming.positions import DependencyDown, Partition, Positions, Projection, Step, step_to
 from servicekit.consuming.records import decoder_of, partition_of
 from servicekit.consuming.runner import POLL_SECONDS, read
 from servicekit.envelope import BadEvent, Envelope, NewerVersion
@@ -90,6 +91,7 @@ class Filling:
         self._takes_batches = isinstance(projection, TakesBatches)
         self._stop = stop or threading.Event()
         self.coverages: dict[Partition, marks.Coverage] = {}
+        self._last_records: dict[Partition, LastRecord | None] = {}
         self._result = Rebuilt()
         self._failed_in_a_row = 0
 
@@ -139,8 +141,7 @@ class Filling:
             elif not is_end(first):
                 raise KafkaException(first.error())
             elif offset != positions[partition]:  # The end of a partition may lie beyond transaction markers.
-                self._projection.store.skip(Step(*partition, positions[partition], offset))
-                positions[partition] = offset
+                self._skip(partition, offset, positions)
             del pending[:done]
 
     def _apply_batch(self, messages: Sequence[Message], positions: dict[Partition, int]) -> int:
@@ -157,8 +158,9 @@ class Filling:
             raise
         except Exception as error:
             raise RebuildFailed(f"the decoder of {messages[0].topic()} failed: {error!r}") from error
+        steps = [self._step(partition, last, positions) for partition, last in batch.last.items()]
         try:
-            write_batch(self._projection, batch, positions)
+            write_batch(self._projection, batch, steps)
         except STORE_ERRORS:
             raise
         except Exception as error:
@@ -172,7 +174,7 @@ class Filling:
             else:
                 raise
         else:
-            positions |= batch.positions
+            self._advance(steps, positions)
             self._result.records += len(batch)
             for message in batch.skipped:
                 self.coverages[partition_of(message)].take(message)
@@ -191,5 +193,17 @@ class Filling:
         partition, offset = partition_of(message), int(message.offset() or 0)
         self._result.records += 1
         self._result.left_out.append(f"{partition[0]}-{partition[1]} offset {offset}: {reason}")
-        self._projection.store.skip(Step(*partition, positions[partition], offset + 1))
-        positions[partition] = offset + 1
+        self._skip(partition, message, positions)
+
+    def _step(self, partition: Partition, to: Message | int, positions: Mapping[Partition, int]) -> Step:
+        return step_to(partition, positions[partition], self._last_records.get(partition), to)
+
+    def _skip(self, partition: Partition, to: Message | int, positions: dict[Partition, int]) -> None:
+        step = self._step(partition, to, positions)
+        self._projection.store.skip(step)
+        self._advance([step], positions)
+
+    def _advance(self, steps: Sequence[Step], positions: dict[Partition, int]) -> None:
+        for step in steps:
+            positions[step.topic, step.partition] = step.next
+            self._last_records[step.topic, step.partition] = step.last_record

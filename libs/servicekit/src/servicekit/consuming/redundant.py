@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from confluent_kafka import KafkaException, Message
 
-from servicekit.consuming.positions import Partition, Step
+from servicekit.consuming.positions import Partition
 from servicekit.consuming.records import headers_of
 from servicekit.consuming.topics import Topics
 
@@ -29,16 +29,16 @@ class RedundantRecords:
         self._bootstrap_servers, self._group = bootstrap_servers, group
         self._topics: Topics | None = None  # The client is created when it is needed, because it costs threads and connections.
 
-    def step_over(self, partition: Partition, position: int, messages: Sequence[Message]) -> Step | None:
-        """Return the position's move past `messages`, which all have the same `redundant-from`, or None to apply them."""
+    def can_skip(self, partition: Partition, position: int, messages: Sequence[Message]) -> bool:
+        """Return whether the position may move past `messages`, which all have the same `redundant-from`."""
         end = position + len(messages)
         if [message.offset() for message in messages] != list(range(position, end)):  # The normal path handles gaps.
-            return None
+            return False
         self._topics = self._topics or Topics(self._bootstrap_servers, self._group)
         try:
             # Never cache this: since the last call, the log may have been trimmed and the consumer's store emptied.
             start = self._topics.start(*partition)
         except KafkaException as error:
             log.warning("redundant records are applied, because the start of %s-%d is unknown: %s", *partition, error)
-            return None
-        return Step(*partition, position, end) if header_of(messages[0]) == b"%d" % start else None
+            return False
+        return header_of(messages[0]) == b"%d" % start

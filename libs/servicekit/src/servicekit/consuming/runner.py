@@ -4,9 +4,10 @@ The position (next offset) in the projection's store decides where reading conti
 it. While the store is down, all partitions are paused, and the consumer stays in its group. At an event with a newer data version
 the consumer leaves its group, so that a worker of a newer release can take over.
 
-Each duty of the loop has a module: `membership` joins the group, `assignment` keeps the positions, `applying` processes the
-records, `failures` retries them or sends dead letters, `progress` reports the lag, and `commits` commits the offsets.
-`applying` calls the projection, which is an `Inbox` of `servicekit.inbox.handling` or a `Projecting` of `servicekit.projections`.
+Each duty of the loop has a module: `membership` joins the group, `assignment` keeps the positions, `overlap` notices a log that
+went back, `applying` processes the records, `failures` retries them or sends dead letters, `progress` reports the lag, and
+`commits` commits the offsets. `applying` calls the projection, which is an `Inbox` of `servicekit.inbox.handling` or a
+`Projecting` of `servicekit.projections`.
 """
 
 import logging
@@ -26,8 +27,9 @@ from servicekit.consuming.dead_letters import DeadLetterFailed, DeadLetters
 from servicekit.consuming.failures import FailedRecords, TooManyDeadLetters
 from servicekit.consuming.group_protocol import JoinRefused
 from servicekit.consuming.membership import Membership
+from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Projection, StoreBroken
-from servicekit.consuming.progress import ReadingProgress, known_ends
+from servicekit.consuming.progress import FROZEN_SECONDS, ReadingProgress, known_ends
 from servicekit.consuming.redundant import RedundantRecords
 from servicekit.consuming.retries import Retries, RetryPolicy
 from servicekit.consuming.subscriptions import is_unwanted_dead_letter_topic
@@ -79,18 +81,23 @@ class GroupConsumer:
         redundant = RedundantRecords(bootstrap_servers, group) if getattr(settings, "SKIPS_REDUNDANT_EVENTS", False) else None
         positions: dict[Partition, int] = {}  # All parts read it, and only the assignment changes it.
         self._commits = OffsetCommits(positions)
-        self._progress = ReadingProgress(projection, positions, self._commits)
-        self._failed = FailedRecords(projection, positions, self._commits, Retries(retries), dead_letters)
+        self._overlap = overlap = Overlap(bootstrap_servers, group, store, positions)
+        self._progress = progress = ReadingProgress(projection, positions, overlap, self._commits)
+        failed = FailedRecords(projection, positions, self._commits, Retries(retries), dead_letters, overlap=overlap)
+        self._failed = failed
         is_ignored = partial(is_unwanted_dead_letter_topic, group=group, subscription=self._topics)
         self._assignment = Assignment(
-            projection, positions, self._commits, self._progress, self._failed, continuity=continuity, is_ignored=is_ignored
+            projection, positions, self._commits, progress, failed, overlap=overlap, continuity=continuity, is_ignored=is_ignored
         )
-        self._records = RecordProcessor(group, projection, self._assignment, self._progress, self._failed, redundant=redundant)
+        self._records = RecordProcessor(
+            group, projection, self._assignment, progress, failed, overlap=overlap, redundant=redundant
+        )
         self._membership = Membership(
             bootstrap_servers, group, topics, self._assignment, dict(overrides or {}), needs_all_topics=needs_all_topics
         )
         self._linger = Linger(BATCH // 2)  # Pauses briefly under steady traffic, so that batches get larger.
         self._read_at = time.monotonic()
+        self._drained_at: float | None = None  # The time of the last poll, if that has emptied the client's queue.
         self._errors_in_a_row = 0
         self._problem: str | None = _NOT_STARTED
 
@@ -109,13 +116,19 @@ class GroupConsumer:
                 stop.wait(self._back_off())
 
     def _consume(self, stop: threading.Event) -> None:
-        """Join the group with a new client, and poll until the worker stops or the group protocol should change."""
+        """Join the group with a new client, and poll until the worker stops or another client is needed."""
         # Check the store before joining. Without it, this member would only hold partitions that another one could read.
         self._projection.store.adopt()
-        with self._membership.join(stop, on_commit=self._commits.on_commit, error_cb=self._progress.on_error) as consumer:
-            while not stop.is_set() and not self._membership.should_rejoin():
+        with self._membership.join(stop, on_commit=self._commits.on_commit, error_cb=self._assignment.on_error) as consumer:
+            while not stop.is_set() and not self._needs_new_client():
                 self._membership.check_topics(consumer, stop)
                 self._poll_once(consumer, stop)
+
+    def _needs_new_client(self) -> bool:
+        if self._drained_at is not None and self._overlap.is_stuck(self._failed.paused):
+            log.info("joining again with a new client, because this one gets nothing from the partitions' leaders")
+            return True
+        return self._membership.should_rejoin()
 
     def _poll_once(self, consumer: Consumer, stop: threading.Event) -> None:
         """Read a batch of records, apply them to the projection, and commit the new offsets to Kafka."""
@@ -123,7 +136,7 @@ class GroupConsumer:
         ends = known_ends(consumer, messages)  # Taken now, because the client goes on fetching and learns of later ends.
         self._commits.commit(consumer)  # After a rebalance, Kafka gets the stored positions before any new effect.
         try:
-            self._assignment.check(consumer, messages)
+            messages = self._assignment.check(consumer, messages)
             self._records.process(consumer, messages, stop)
             self._records.retry_due(consumer, stop)
             self._progress.compare_with(ends)
@@ -151,6 +164,10 @@ class GroupConsumer:
         messages = self._membership.check_messages(read(consumer, min(timeout_seconds, self._failed.seconds_until_due())))
         if messages:
             self._read_at = time.monotonic()
+        # A process that was suspended has seen no connection error. Only the wall clock counts the time of a machine's sleep.
+        if self._drained_at is not None and time.time() - self._drained_at > FROZEN_SECONDS:
+            self._assignment.doubt_all()
+        self._drained_at = time.time() if len(messages) < BATCH else None
         return messages
 
     def _pause_until_recovered(self, consumer: Consumer, error: DependencyDown, stop: threading.Event) -> None:

@@ -18,6 +18,8 @@ class ConsumedPosition(models.Model):
     next = models.PositiveBigIntegerField()
     # Kafka's id of the topic, which reveals a recreated one. Empty until the consumer has asked the cluster.
     topic_id = models.TextField(default="", db_default="")
+    # The last record before the position, which reveals a log that went back (see `servicekit.consuming.last_records`).
+    last_record = models.TextField(default="", db_default="")
 
     class Meta:
         db_table = "consumed_position"

@@ -1,11 +1,12 @@
 """Stores the inbox consumer's positions (next offsets) in the database, to change in one transaction with the handlers' rows."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from datetime import timedelta
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
 
 from django.db import connections
 from django.dispatch import Signal
 
+from servicekit.consuming.last_records import LastRecord, to_text
 from servicekit.consuming.positions import Partition, PositionMoved, Progress, Step
 from servicekit.db import plain_sql
 from servicekit.db.pruning import Pruning
@@ -14,13 +15,15 @@ from servicekit.inbox.outages import guarded
 
 # How long the ids of handled events are stored. A duplicate that arrives later than this takes effect again.
 KEEP = timedelta(days=30)
-_TAKE = 'UPDATE consumed_position SET "next" = %s{} WHERE topic = %s AND "partition" = %s AND "next" = %s'
+# How far back a log that has changed is read again. The ids must outlast that reading, and clocks differ.
+REWIND = KEEP - timedelta(days=1)
+_MOVE = 'UPDATE consumed_position SET "next" = %s, {} = %s WHERE topic = %s AND "partition" = %s AND "next" = %s'
 progressed = Signal()
 """The Django signal that the inbox sends about once a second. `progress` maps each assigned partition to its `Progress`."""
 
 
 class TablePositions:
-    """Implements `Positions`, `PositionsWithIds` and `KeepsProgress` on a table. `guarded` raises DependencyDown in an outage."""
+    """Implements `Positions` and its optional interfaces on a table. `guarded` raises DependencyDown in an outage."""
 
     def __init__(self) -> None:
         self._pruning = Pruning(KEEP, {ConsumedEvent: "consumed_at"}, database())
@@ -47,13 +50,34 @@ class TablePositions:
         entries = {(topic, number): (position, topic_id) for topic, number, position, topic_id in rows}
         return {partition: entries[partition] for partition in partitions if partition in entries}
 
-    def take(self, step: Step, **changes: str) -> None:
-        """Move the position from `step.expected` to `step.next`, and set `changes`. Raises PositionMoved if another is stored.
+    def last_records(self, partitions: Sequence[Partition]) -> dict[Partition, LastRecord | None]:
+        with guarded():
+            rows = plain_sql.rows("SELECT p.topic, p.partition, p.last_record FROM consumed_position p", using=database())
+        return {(topic, number): LastRecord.parse(text) for topic, number, text in rows if (topic, number) in partitions}
+
+    def prepare_rewind(self, last: LastRecord | None, offset_at: Callable[[datetime], int]) -> int:
+        """Go back as far as the stored ids reach, so that they drop every event that was handled before."""
+        horizon = datetime.now(UTC) - REWIND
+        if last is None:
+            return offset_at(horizon)
+        began = datetime.fromtimestamp(last.origin_ms / 1000, UTC)
+        if began > horizon:
+            # What lay before the origin was left out on purpose, as by INBOX_START. Only newer records there are read.
+            return min(last.origin, offset_at(began))
+        # The new records follow the lost ones in time, even if the consumer was stopped for longer than ids are kept.
+        return offset_at(datetime.fromtimestamp(min(horizon.timestamp(), last.timestamp_ms / 1000), UTC))
+
+    def take(self, step: Step) -> None:
+        """Move the position from `step.expected` to `step.next`. Raises PositionMoved if another is stored.
 
         Call it first in the step's transaction: SQLite waits for its write lock only in a transaction that has not read yet.
         """
-        sql = _TAKE.format("".join(f", {column} = %s" for column in changes))
-        if not plain_sql.execute(sql, step.next, *changes.values(), step.topic, step.partition, step.expected, using=database()):
+        self._move(step, "last_record", to_text(step.last_record))
+
+    def _move(self, step: Step, column: str, value: str) -> None:
+        if not plain_sql.execute(
+            _MOVE.format(column), step.next, value, step.topic, step.partition, step.expected, using=database()
+        ):
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 
     def take_all(self, steps: Sequence[Step]) -> None:
@@ -66,7 +90,7 @@ class TablePositions:
 
     def bind(self, step: Step, topic_id: str) -> None:
         with guarded():
-            self.take(step, topic_id=topic_id)
+            self._move(step, "topic_id", topic_id)
 
     def skip(self, step: Step) -> None:
         with guarded():

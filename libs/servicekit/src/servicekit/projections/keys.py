@@ -79,6 +79,7 @@ class GenerationKeys:
         self.pattern = f"{self._prefix}:*"
         self.last_event_ms = f"{self._prefix}:last-event-ms"
         self.ends = f"{self._prefix}:ends"  # A hash that says when the consumer was last at the end of each partition.
+        self.rewound = f"{self._prefix}:rewound"  # A flag that says that a log went back, so that a rebuild is due.
 
     def document(self, kind: str, aggregate_id: str) -> DocumentKeys:
         def key(part: str) -> str:
@@ -96,6 +97,10 @@ class GenerationKeys:
     def position(self, partition: Partition) -> str:
         topic, number = partition
         return f"{self._prefix}:position:{topic}:{number}"
+
+    def last_record(self, partition: Partition) -> str:
+        topic, number = partition
+        return f"{self._prefix}:last-record:{topic}:{number}"
 
     def index(self, name: str) -> str:
         """Return the key of a sorted set of ids. `index_member` gives an id's form in it."""

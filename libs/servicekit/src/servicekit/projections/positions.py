@@ -9,6 +9,7 @@ from typing import Any, cast
 
 from redis import Redis
 
+from servicekit.consuming.last_records import LastRecord
 from servicekit.consuming.positions import Partition
 from servicekit.projections import reads
 from servicekit.projections.errors import guarded
@@ -57,6 +58,14 @@ class StoredPositions:
             keys = self._generations.current_keys()
             texts = self._client.mget([keys.position(partition) for partition in partitions])
         return {partition: int(text) if text is not None else None for partition, text in zip(partitions, texts, strict=True)}
+
+    def last_records(self, partitions: Sequence[Partition]) -> dict[Partition, LastRecord | None]:
+        if not partitions:
+            return {}
+        with guarded():
+            keys = self._generations.current_keys()
+            texts = cast("list[str | None]", self._client.mget([keys.last_record(partition) for partition in partitions]))
+        return dict(zip(partitions, map(LastRecord.parse, texts), strict=True))
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
         """Store the current time as the moment at which the consumer was at the end of these partitions."""

@@ -2,7 +2,7 @@
 
 The live generation keeps being read and updated meanwhile. After the switch, the consumer finds the positions of the new
 generation and continues from them. A worker starts a rebuild by itself if the stored documents have an older shape (format
-version) than its release writes. A republish is a service publishing its whole state again.
+version) than its release writes, or if a log went back. A republish is a service publishing its whole state again.
 """
 
 import logging
@@ -30,6 +30,7 @@ LOCK_SECONDS = 15.0  # The rebuild lock is extended after each poll. A killed wo
 WAIT_SECONDS = 1800.0  # How long the rebuild after a republish waits for another rebuild to end.
 # The backoff between a worker's attempts. It is long, because each attempt reads the whole log.
 RETRY_SECONDS = (5.0, 30.0, 120.0, 600.0)
+CHECK_SECONDS = 5.0  # How often a worker looks whether a log went back.
 
 
 def rebuild_documents(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
@@ -81,7 +82,7 @@ def rebuild(
 
 
 class Renewal:
-    """The component of a worker that rebuilds a projection with an older document format. Readers use the old one meanwhile."""
+    """The component of a worker that rebuilds a projection that has an older shape, or lost events. Readers use it meanwhile."""
 
     def __init__(self, bootstrap_servers: str, projection: DocumentProjection, store: ProjectionStore) -> None:
         self.name = "renewal of the projection"
@@ -92,24 +93,42 @@ class Renewal:
         return None
 
     def run(self, stop: threading.Event) -> None:
-        failures = 0
+        failures, is_tidy = 0, False
         while not stop.is_set():
             try:
-                self._store.adopt()
-                if self._store.is_current():
-                    self._remove_leftover_generations()
-                    break
-                log.info("rebuilding the projection, which has an older shape")
-                result = rebuild(self._bootstrap_servers, self._projection.topics, self._store, self._projection.into, stop)
-                log.info("rebuilt the projection from %d records", result.records)
+                if not is_tidy:
+                    self._renew_shape(stop)
+                    is_tidy = True
+                if not stop.wait(CHECK_SECONDS) and self._is_rewound():
+                    self._rebuild("may have events that the log has lost", stop)
+                failures = 0
             except NewerShape:
                 break
             except (RebuildFailed, DependencyDown, KafkaException, StoreBroken) as error:
                 if not stop.is_set():
-                    log.error("the projection still has an older shape: %s", error, exc_info=isinstance(error, StoreBroken))
+                    fault = "may still have events that the log has lost" if is_tidy else "still has an older shape"
+                    log.error("the projection %s: %s", fault, error, exc_info=isinstance(error, StoreBroken))
                 stop.wait(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
                 failures += 1
         stop.wait()  # A worker's component must not return before the worker stops.
+
+    def _renew_shape(self, stop: threading.Event) -> None:
+        self._store.adopt()
+        if self._store.is_current():
+            self._remove_leftover_generations()
+        else:
+            self._rebuild("has an older shape", stop)
+
+    def _is_rewound(self) -> bool:
+        with suppress(DependencyDown):  # The consumer already reports outages.
+            return self._store.is_rewound()
+        return False
+
+    def _rebuild(self, fault: str, stop: threading.Event) -> None:
+        self._store.adopt()  # A generation of a newer release must not be replaced.
+        log.info("rebuilding the projection, which %s", fault)
+        result = rebuild(self._bootstrap_servers, self._projection.topics, self._store, self._projection.into, stop)
+        log.info("rebuilt the projection from %d records", result.records)
 
     def _remove_leftover_generations(self) -> None:
         """Remove generations that a killed process has left behind."""

@@ -11,13 +11,15 @@ the documents, and a position is a partition's next offset.
 """
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from datetime import datetime
 from typing import cast
 
 from redis import Redis
 from redis.lock import Lock
 
+from servicekit.consuming.last_records import LastRecord
 from servicekit.consuming.positions import NewerShape, Partition, Step
 from servicekit.projections.documents import Change, Decide, DocumentFormat, Tell
 from servicekit.projections.entries import Needs
@@ -93,6 +95,16 @@ class ProjectionStore:
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
         """Return the positions of these partitions without writing anything, with None for those that have none."""
         return self._positions.get(partitions)
+
+    def last_records(self, partitions: Sequence[Partition]) -> dict[Partition, LastRecord | None]:
+        """Return the last record before each position, by which the consumer notices a log that went back."""
+        return self._positions.last_records(partitions)
+
+    def prepare_rewind(self, last: LastRecord | None, offset_at: Callable[[datetime], int]) -> int:
+        """Have the whole partition read again, and ask for a rebuild, because only that removes the effects of lost events."""
+        with guarded():
+            self._client.set(self._generations.current_keys().rewound, 1)
+        return 0
 
     @waits_for_eviction
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
@@ -198,6 +210,11 @@ class ProjectionStore:
     def is_current(self) -> bool:
         """Return whether the live generation has at least this release's shape, so that it needs no rebuild."""
         return self.live_generation().shape >= self._format.shape
+
+    def is_rewound(self) -> bool:
+        """Return whether a log has gone back since this generation was built, so that it needs a rebuild."""
+        with guarded():
+            return bool(self._client.exists(self._generations.current_keys().rewound))
 
     @contextmanager
     def rebuild_lock(self, seconds: float, wait_seconds: float = 0) -> Iterator[Lock | None]:

@@ -18,6 +18,7 @@ from typing import Any, TypeVar, cast
 
 from redis import Redis, WatchError
 
+from servicekit.consuming.last_records import to_text
 from servicekit.consuming.positions import BatchRefused, DependencyDown, NewerShape, PositionMoved, Step, StoreFull
 from servicekit.projections import entries
 from servicekit.projections.documents import Change, Decide, DocumentFormat, Tell
@@ -250,6 +251,7 @@ def _move_positions(transaction: BufferedTransaction, keys: GenerationKeys, step
         if position is None or int(position) != step.expected:
             raise PositionMoved(f"{step.topic}-{step.partition}: stored {position}, expected {step.expected}")
         transaction.set(key, str(step.next))
+        transaction.set(keys.last_record((step.topic, step.partition)), to_text(step.last_record))
 
 
 def _set_address(transaction: BufferedTransaction, key: str, step: Step) -> None:
