@@ -60,3 +60,13 @@ def test_lost_lock_is_not_renewed_until_the_record_is_redelivered():
     assert not locks.is_urgent([0], 1000)
     assert not locks.acquired(A, 1000)
     assert locks.is_urgent([0], 1010)
+
+
+def test_other_record_at_a_known_offset_is_run():
+    """A is still running, B waits for its acknowledgement, and C has finished after its lock was lost."""
+    locks = holding(A, B, C)
+    locks.settle(C, AcknowledgeType.ACCEPT, 1)
+    assert locks.refused(locks.take_for_fetch([0]))
+    locks.settle(B, AcknowledgeType.ACCEPT, 1)
+    assert all(locks.acquired(position, 2, fingerprint=7) for position in (A, B, C))
+    assert locks.take_for_fetch([0]) == []

@@ -31,6 +31,7 @@ class Ack:
     position: Position
     kind: AcknowledgeType
     due: float
+    fingerprint: int  # A hash of the record.
     alone: bool = False
 
 
@@ -42,24 +43,28 @@ class Locks:
         self.acquired_at = 0.0  # When the latest record arrived.
         self.held: dict[Position, Ack] = {}  # The next renewal of each record that is held.
         self.settled: dict[Position, Ack] = {}  # Acknowledgements that the broker has not confirmed yet.
-        self._finished: dict[Position, None] = {}  # Records that were finished after their lock had expired, oldest first.
+        self._finished: dict[Position, int] = {}  # The fingerprints of records that outlasted their lock, oldest first.
 
-    def acquired(self, position: Position, now: float) -> bool:
-        """Register a fetched record, and return whether it is new to this member and so has to be run."""
+    def acquired(self, position: Position, now: float, fingerprint: int = 0) -> bool:
+        """Register a fetched record, and return whether it is new to this member and so has to be run.
+
+        A log that has lost its tail gives its offsets to other records, so a record is known only if its `fingerprint` is too.
+        """
         self.acquired_at = now
-        pending_ack = self.settled.pop(position, None)
-        if position in self._finished or (pending_ack is not None and pending_ack.kind == AcknowledgeType.ACCEPT):
-            self._finished.pop(position, None)
-            self.settled[position] = Ack(position, AcknowledgeType.ACCEPT, now)  # It has run already, so only accept it again.
+        pending_ack, finished = self.settled.pop(position, None), self._finished.pop(position, None)
+        if pending_ack is not None and pending_ack.kind == AcknowledgeType.ACCEPT:
+            finished = pending_ack.fingerprint
+        if finished == fingerprint:  # It has run already, so only accept it again.
+            self.settled[position] = Ack(position, AcknowledgeType.ACCEPT, now, fingerprint)
             return False
-        is_new = position not in self.held
-        self.held[position] = Ack(position, AcknowledgeType.RENEW, now + self.lock_s / RENEWALS_PER_LOCK)
-        return is_new
+        renewal = self.held.get(position)
+        self.held[position] = Ack(position, AcknowledgeType.RENEW, now + self.lock_s / RENEWALS_PER_LOCK, fingerprint)
+        return renewal is None or renewal.fingerprint != fingerprint
 
     def settle(self, position: Position, kind: AcknowledgeType, now: float) -> None:
         """Queue an acknowledgement. This does nothing if the record is not held."""
-        if self.held.pop(position, None) is not None:
-            self.settled[position] = Ack(position, kind, now + LINGER_S)
+        if (renewal := self.held.pop(position, None)) is not None:
+            self.settled[position] = Ack(position, kind, now + LINGER_S, renewal.fingerprint)
 
     def next_due(self, partitions: Collection[int]) -> float:
         return min((ack.due for acks in (self.settled, self.held) for ack in _select(acks, partitions)), default=math.inf)
@@ -100,7 +105,8 @@ class Locks:
         if self.settled.get(ack.position) is ack:
             del self.settled[ack.position]
             if ack.kind == AcknowledgeType.ACCEPT:
-                self._finished[ack.position] = None  # The broker will redeliver it, and `acquired` must not run it again.
+                # The broker will redeliver it, and `acquired` must not run it again.
+                self._finished[ack.position] = ack.fingerprint
                 if len(self._finished) > FINISHED_MAX:
                     del self._finished[next(iter(self._finished))]
         return True

@@ -1,5 +1,7 @@
 """Reads a Kafka topic without a consumer group: its first and last offsets, its records, or the last record of each key."""
 
+import math
+import time
 from collections.abc import Callable, Iterator
 from typing import Generic, TypeVar
 
@@ -23,6 +25,7 @@ from tinykraft_celery.topics import Topic
 EARLIEST, LATEST = -2, -1  # The special timestamps of a ListOffsets request.
 FETCH_BYTES = 256 << 10  # A soft limit: a broker still returns a single batch that is larger.
 LOOKUP_BYTES = 16 << 10
+PAUSE_MAX_S = 1.0  # After a longer pause between two reads, the leader may have been away without a request noticing it.
 T = TypeVar("T")
 
 
@@ -136,10 +139,19 @@ class Table(Reader, Generic[T]):
         super().__init__(cluster, topic)
         self._summarize = summarize
         self.rows: dict[bytes, T] = {}
+        self._last: Record | None = None
+        self._read_at = -math.inf  # When the last `read` ended, if it succeeded.
 
     def read(self, wait_s: float = 0) -> list[Record]:
+        """Do what `Reader.read` does, but begin again if the log went back, because it may have reused offsets since."""
+        was_away = time.time() - self._read_at > PAUSE_MAX_S
+        self._read_at = -math.inf
+        if was_away and self._last is not None and self._last not in self.look_up([self._last.offset]):
+            self.rewind()  # Compaction can cause this too, which only costs time.
         records = super().read(wait_s)
+        self._read_at = time.time()
         for record in records:
+            self._last = record
             if record.value is None:
                 self.rows.pop(record.key or b"", None)
             else:
@@ -148,3 +160,4 @@ class Table(Reader, Generic[T]):
 
     def begin_again(self) -> None:
         self.rows.clear()
+        self._last = None

@@ -7,6 +7,7 @@ fetches therefore wait only briefly. Invariant: the mutex is never held during a
 
 import threading
 import time
+import zlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
@@ -193,11 +194,13 @@ class Session:
                 log.error("Skipped the batch at offset %d of topic %s: %s", header.base_offset, self.membership.group, error)
         for offset, count in delivery_counts.items():
             position = Position(self._topic_id, partition.partition_index, offset)
-            is_new = self._locks.acquired(position, now)
-            if offset not in records:
+            record = records.get(offset)
+            fingerprint = 0 if record is None else record.timestamp << 32 | zlib.crc32(record.value or b"")
+            is_new = self._locks.acquired(position, now, fingerprint)
+            if record is None:
                 self._locks.settle(position, AcknowledgeType.GAP, now)  # GAP: there is no record at this offset
             elif is_new:
-                yield Acquired(position, records[offset], count)
+                yield Acquired(position, record, count)
 
     def _acknowledge(self, acks: list[Ack], sent_at: float) -> None:
         epoch, self._epoch = self._epoch, INITIAL_EPOCH
