@@ -99,3 +99,17 @@ def test_a_small_index_of_an_older_shape_is_migrated_without_the_log(index: Inde
     assert index.indexing.store.positions(PARTITIONS)[PARTITIONS[0]] == (7 if is_converted else 0)
     index.write("another")
     assert index.found("정기모임 hike") == (["5"] if is_converted else [])
+
+
+def test_an_index_without_last_records_keeps_its_entries_and_positions(index: Index) -> None:
+    article, store = index.write("서울"), index.indexing.store
+    positions = store.positions(PARTITIONS)
+    run("ALTER TABLE live_position DROP COLUMN last_record")
+    run("UPDATE live_position SET shape = %s", [SHAPE - 1])
+    import_module("search.migrations.0005_last_records").add_last_records(None, None)
+    store.adopt()
+    # A project that has added a text field has another shape, which the migration leaves to the worker.
+    if not OPTIONAL_POST_TEXTS and not OPTIONAL_COMMENT_TEXTS:
+        assert (store.positions(PARTITIONS), index.found("서울")) == (positions, [article.article_id])
+    assert store.last_records(PARTITIONS) == dict.fromkeys(PARTITIONS)
+    index.write("another")

@@ -61,7 +61,7 @@ class IndexPositions:
         the terms that the text was added with.
         """
         with guarded(), self._generation.engine.writing():
-            shape = _shape(self._rows())
+            shape = self.shape()
             if shape > SHAPE:
                 raise NewerShape
             if shape < SHAPE:
@@ -70,7 +70,10 @@ class IndexPositions:
 
     def has_current_shape(self) -> bool:
         """Whether this release can read the entries. It cannot between an upgrade and the first start of the worker."""
-        return _shape(self._rows()) == SHAPE
+        return self.shape() == SHAPE
+
+    def shape(self) -> int:
+        return _shape(self._rows())
 
     def _rows(self) -> list[dict[str, Any]]:
         """Read the positions with whichever columns the table has, because they depend on its shape."""

@@ -1,7 +1,7 @@
-"""Converts a small search index in place to format version (shape) 4, so that search works right after an upgrade.
+"""Converts a small search index in place to format version (shape) 5, so that search works right after an upgrade.
 
-Shape 2 has other search terms than shape 1, which are made again from the stored texts, and shapes 3 and 4 each add a column.
-The migration uses the current code, so it runs only while that code's SHAPE is 4. In all other cases the worker builds the index
+Shape 2 has other search terms than shape 1, which are made again from the stored texts, and shapes 3 to 5 each add a column.
+The migration uses the current code, so it runs only while that code's SHAPE is 5. In all other cases the worker builds the index
 from the Kafka log.
 """
 
@@ -22,7 +22,7 @@ POSITION = "topic, number, topic_id, first_offset, next_offset, end_offset, curr
 def reindex(apps: Apps, editor: BaseDatabaseSchemaEditor) -> None:
     with LIVE.engine.writing():
         ((count,),) = run("SELECT count(*) FROM live_entry")
-        if SHAPE != 4 or not 0 < count <= ENTRIES_MAX or IndexPositions(LIVE).has_current_shape():
+        if SHAPE != 5 or not 0 < count <= ENTRIES_MAX or IndexPositions(LIVE).has_current_shape():
             return
         NEXT.drop()  # NEXT is a second set of the index's tables (next_*), which replaces LIVE (live_*) at the end.
         NEXT.create()
