@@ -21,6 +21,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from django.core.management import call_command
 from django.db import connection
 from peers.apache_kafka import ApacheKafka
+from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 from servicekit.consuming.replaying import NoRecord, read_record
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.inbox import decoders

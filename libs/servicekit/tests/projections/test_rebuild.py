@@ -17,6 +17,7 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer, Topic
 from event_histories import History, posts
 from safe_cuts import safe_cuts
 from servicekit.consuming import ConsumerGroup, marks
+from servicekit.consuming.last_records import LastRecord
 from servicekit.consuming.positions import DependencyDown, NewerShape, Step, StoreFull
 from servicekit.consuming.rebuild import RebuildFailed
 from servicekit.consuming.runner import GroupConsumer
@@ -39,7 +40,8 @@ def contents(client, name: str, generation: str) -> dict[str, str]:  # type: ign
     keys = [
         key for key in client.scan_iter(f"{prefix}*", count=1000) if key.removeprefix(prefix) not in ("ends", "last-event-ms")
     ]
-    return {key.removeprefix(prefix): client.get(key) for key in keys}
+    texts = {key.removeprefix(prefix): client.get(key) for key in keys}
+    return {key: str(LastRecord.parse(text)[:4]) if key.startswith("last-record:") else text for key, text in texts.items()}
 
 
 @pytest.mark.ci
@@ -373,5 +375,5 @@ def test_starting_worker_keeps_the_generation_of_a_running_rebuild(store) -> Non
     with store.rebuild_lock(60):
         building = store.next_generation()
         building.merge("article", "7", lambda _: Change({"events": ["new"]}))
-        Renewal("", EMPTY_PROJECTION, store).run(Mock(is_set=lambda: False))
+        Renewal("", EMPTY_PROJECTION, store).run(Mock(is_set=Mock(side_effect=[False, True])))
     assert building.documents("article", ["7"]) == [{"events": ["new"]}]
