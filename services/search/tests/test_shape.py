@@ -1,7 +1,7 @@
 """The index's format version (shape): an index of an older one is rebuilt, and one of a newer one is left alone.
 
 `store.adopt()` is the check that the worker makes at its start: it empties an index of an older shape, so that the consumer fills
-it again. `store.skip(Step(topic, partition, 0, 7))` sets a stored offset to 7; an emptied index has 0 again.
+it again. An emptied index has the offset 0 again.
 """
 
 from importlib import import_module
@@ -13,7 +13,7 @@ from search import positions, tables
 from search.engines import run
 from search.tables import LIVE, OLDEST_SHAPE, SHAPE
 from searching import PARTITIONS, Index
-from servicekit.consuming.positions import NewerShape, Step
+from servicekit.consuming.positions import NewerShape
 
 pytestmark = pytest.mark.ci
 
@@ -22,6 +22,11 @@ def set_shape(monkeypatch: pytest.MonkeyPatch, shape: int) -> None:
     """Make the code act like a release with this shape."""
     for module in (tables, positions):
         monkeypatch.setattr(module, "SHAPE", shape)
+
+
+def set_offset(offset: int) -> None:
+    """Store the first partition's offset, in a table of any shape."""
+    run("UPDATE live_position SET next_offset = %s WHERE topic = %s AND number = %s", [offset, *PARTITIONS[0]])
 
 
 def migrate_again() -> None:
@@ -50,7 +55,7 @@ def test_changing_the_tables_requires_a_new_shape(index: Index) -> None:
 def test_the_index_of_an_earlier_release_is_kept_only_in_the_same_shape(index: Index) -> None:
     migrate_again()
     store = index.indexing.store
-    store.skip(Step(*PARTITIONS[0], 0, 7))
+    set_offset(7)
     store.adopt()
     assert store.positions(PARTITIONS)[PARTITIONS[0]] == (7 if SHAPE == OLDEST_SHAPE else 0)
     article = index.write("C++ 서울")
@@ -60,7 +65,7 @@ def test_the_index_of_an_earlier_release_is_kept_only_in_the_same_shape(index: I
 
 def test_an_older_shape_is_not_read_and_is_emptied(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     index.write("서울")
-    index.indexing.store.skip(Step(*PARTITIONS[0], 0, 7))
+    set_offset(7)
     set_shape(monkeypatch, SHAPE + 1)
     before = index.ask("서울")
     assert (before["items"], before["index"]["state"], index.entries()) == ([], "building", [])
@@ -87,7 +92,7 @@ def test_a_small_index_of_an_older_shape_is_migrated_without_the_log(index: Inde
     migrate_again()
     if shape > OLDEST_SHAPE:
         run(f"ALTER TABLE live_position ADD COLUMN shape integer NOT NULL DEFAULT {shape}")
-    index.indexing.store.skip(Step(*PARTITIONS[0], 0, 7))
+    set_offset(7)
     # Post 5, with the title "정기 모임" (regular meeting). Shape 2 also finds it without the space, and "hiking" by "hike".
     run("INSERT INTO live_entry VALUES (5, 0, 1, FALSE, 4096, 1, 1, '2026-01-01T00:00:00.000Z', '정기 모임', 'hiking')")
     if shape == 3:
