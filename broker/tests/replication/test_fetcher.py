@@ -23,7 +23,7 @@ from tinykraft_wire.record.builder import build_batch
 from .node import NODE, Node, batch, topic_id
 
 LIMITS = FetchLimits(
-    partition_max_bytes=100, response_max_bytes=1000, min_bytes=1, max_wait_ms=500, backoff_ms=1000, move_max_bytes=400
+    partition_max_bytes=100, response_max_bytes=1000, min_bytes=1, max_wait_ms=500, backoff_ms=1000, large_max_bytes=400
 )
 EPOCH = 33  # the follower's broker epoch
 SESSION = 5
@@ -118,23 +118,18 @@ def test_first_fetch_lists_all_partitions_and_limits(world: World) -> None:
     assert world.asked[0][1] == 500 + REQUEST_SLACK_MS
 
 
-def test_only_one_new_replica_asks_for_more_and_only_while_it_lags_behind_large_batches(world: World) -> None:
-    def limits_after(count: int, high_watermark: int = 10_000) -> list[int]:
-        offset = world.partitions[0].log.log_end_offset
-        world.answer(*(records(index, offset, count, high_watermark=high_watermark) for index in (0, 1)))
+def test_a_partition_asks_for_more_only_after_large_batches(world: World) -> None:
+    def limits_after(*counts: int) -> list[int]:
+        ends = [partition.log.log_end_offset for partition in world.partitions]
+        world.answer(*(records(index, ends[index], count) for index, count in enumerate(counts)))
         return [asked.partition_max_bytes for asked in world.request().topics[0].partitions]
 
-    assert limits_after(400) == [100, 100]
-    for partition in world.partitions:
-        partition.image = replace(partition.image, adding=(1,))
-    assert limits_after(400) == [100, 400]
-    assert limits_after(1) == [100, 100]
-    assert limits_after(400) == [100, 400]
-    assert limits_after(400, high_watermark=0) == [100, 100]
+    assert limits_after(1, 1) == [100, 100]
+    assert limits_after(400, 400) == [400, 400]
+    assert limits_after(1, 400) == [100, 400]
 
 
 def test_one_large_batch_before_small_ones_does_not_enlarge_the_next_fetch(world: World) -> None:
-    world.partitions[0].image = replace(world.partitions[0].image, adding=(1,))
     mixed = records(0, 0, 400).records + records(0, 400).records + records(0, 401).records
     world.answer(nothing(0, records=mixed, high_watermark=10_000))
     (asked,) = world.request().topics[0].partitions

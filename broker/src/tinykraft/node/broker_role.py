@@ -30,7 +30,7 @@ from tinykraft.node.lifecycle import Lifecycle
 from tinykraft.node.security import NodeSecurity
 from tinykraft.node.upkeep import Upkeep
 from tinykraft.peers import Peers
-from tinykraft.replication.fetcher import MOVE_MAX_BYTES, FetchLimits, ReplicaFetcher
+from tinykraft.replication.fetcher import LARGE_MAX_BYTES, FetchLimits, ReplicaFetcher
 from tinykraft.replication.log_ends import has_lost_a_leader, log_ends
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.fetching.fetch_sessions import FetchSessions
@@ -196,7 +196,7 @@ class BrokerRole:
             config.replica_fetch_min_bytes,
             config.replica_fetch_wait_max_ms,
             config.replica_fetch_backoff_ms,
-            move_max_bytes=None if "replica.fetch.max.bytes" in config.given else MOVE_MAX_BYTES,
+            large_max_bytes=None if "replica.fetch.max.bytes" in config.given else LARGE_MAX_BYTES,
         )
         return ReplicaFetcher(config.node_id, leader_id, connection, self._clock, limits, own_epoch=self._own_epoch)
 

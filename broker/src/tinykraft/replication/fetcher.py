@@ -57,9 +57,9 @@ REQUEST_SLACK_MS = 30_000
 FLUSH_HOLD_MS = 40
 # A fetch that is sent during fsyncs may wait only this long at the leader.
 FLUSH_WAIT_MS = 5
-# Each round trip of a move also waits for the other work of both brokers, so a new replica asks for more (docs/adr/0164).
-# It does so only for large batches: appending that many bytes of small ones would block the event loop for too long.
-MOVE_MAX_BYTES = 4 << 20
+# Each round trip costs an fsync, so a partition with large batches asks for more than Kafka's default (docs/adr/0164).
+# Appending that many bytes of small batches would block the event loop for too long.
+LARGE_MAX_BYTES = 4 << 20
 LARGE_BATCH_BYTES = 8 << 10
 Key = tuple[UUID, int]  # (topic id, partition index)
 # (fetch offset, last fetched epoch, log start offset, leader epoch, whether the disk is full), as last sent to the leader.
@@ -75,7 +75,7 @@ class FetchLimits:
     min_bytes: int
     max_wait_ms: int
     backoff_ms: int
-    move_max_bytes: int | None = None  # If set, a new replica may ask for this instead of `partition_max_bytes`.
+    large_max_bytes: int | None = None  # If set, a partition with large batches asks for this instead of `partition_max_bytes`.
 
 
 class ReplicaFetcher:
@@ -115,8 +115,6 @@ class ReplicaFetcher:
         # The replica manager replaces the throttle and the metrics with those of the whole node.
         self.throttled = ThrottledPartitions(Throttle(clock), leader_id, limits.partition_max_bytes)
         self.metrics = PartitionMetrics()
-        # The new replica that asks for `move_max_bytes`. Several would crowd the in-sync partitions out of the response.
-        self._moving: Partition | None = None
         # What the next request must tell the session: partitions that may have a new position, and partitions to forget.
         self._changed: dict[Key, None] = {}
         self._dropped: dict[Key, None] = {}
@@ -164,8 +162,6 @@ class ReplicaFetcher:
             self._next_backoff_ms.pop(key, None)
             self._flushing.discard(key)
             self.throttled.remove(partition)
-            if partition is self._moving:
-                self._moving = None
             self._drop(key)
 
     def flushed(self, partition: Partition) -> None:
@@ -302,8 +298,8 @@ class ReplicaFetcher:
                 max_bytes = self._limits.partition_max_bytes
                 if partition in self.throttled.admitted:
                     max_bytes = self.throttled.admitted[partition]
-                elif partition is self._moving and self._limits.move_max_bytes is not None:
-                    max_bytes = self._limits.move_max_bytes
+                elif partition.log.mean_batch_bytes >= LARGE_BATCH_BYTES and self._limits.large_max_bytes is not None:
+                    max_bytes = self._limits.large_max_bytes
                 data = FetchPartition(
                     partition=key[1],
                     current_leader_epoch=leader_epoch,
@@ -427,10 +423,6 @@ class ReplicaFetcher:
             return
         partition.take_from_leader(records, data.high_watermark, data.log_start_offset)
         self.metrics.copied(len(records), is_being_added=partition.is_being_added)
-        if records and partition.lag and partition.is_being_added and partition.log.mean_batch_bytes >= LARGE_BATCH_BYTES:
-            self._moving = partition
-        elif partition is self._moving:
-            self._moving = None
         if partition.is_follower_throttled and self.throttled.throttle.is_on:
             self.throttled.fetched(partition, len(records))
 
