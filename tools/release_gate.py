@@ -57,7 +57,7 @@ def parts(last: Release) -> list[Part]:
         Part("full-tier"),
         Part("live-comparison", "differential", "test_our_broker_answers_as_kafka_does[records]"),
         Part("system-tests", "system", "test_no_record_is_lost_when_the_leader_is_cut_off_killed_stopped_or_paused"),
-        Part("separate-hosts", "hosts", "test_with_fsync_a_power_cut_of_all_nodes_loses_nothing"),
+        Part("separate-hosts", "hosts", "test_a_power_cut_of_all_nodes_loses_nothing"),
         Part("year", "year", "test_board_behaves_as_documented_across_a_change_of_the_clocks"),
         Part("newest-python", "python", "test_the_quick_tier_passes_on_the_newest_python"),
         Part("upgrade-brokers", "crash", "test_a_cluster_of_two_releases_replicates_and_moves_replicas"),

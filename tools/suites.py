@@ -119,6 +119,7 @@ SUITES = (
     Suite("conformance", "conformance", "tests/conformance", CI),
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("model", "end to end", "tests/model", CI),
+    Suite("hosts", "hosts", "tests/hosts", SOAK, alone=True),
     Suite("delivery", "delivery", "tests/delivery", CI),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
     Suite("celery", "unit", "libs/celery/tests"),
@@ -135,7 +136,6 @@ SUITES = (
     Suite("windows", "windows", "tests/windows", FULL, alone=True),
     Suite("year", "year", "tests/year", SOAK),
     Suite("python", "python", "tests/python", SOAK, alone=True),
-    Suite("hosts", "hosts", "tests/hosts", SOAK, alone=True),
     # It runs alone in every tier: beside other suites, its thirty containers miss their timeouts on two slow cores.
     Suite("compose", "compose", "tests/compose", FULL, without=COMPOSE_FILES),
 )

@@ -5,10 +5,15 @@ from concurrent.futures import ThreadPoolExecutor
 from types import TracebackType
 
 from hosts.disks import Disk
-from hosts.network import Host, Network, run
+from hosts.namespaces import run
+from hosts.network import Host, Network
+from tinykraft.config.definitions import BROKER_SETTINGS
 from tinykraft.testing.cluster import Cluster
 
 CLIENT_PORT, CONTROLLER_PORT = 9092, 9093
+FLUSH_MESSAGES = "log.flush.interval.messages"
+# Other test clusters do not fsync. These have the default of `tinykraft start`, because their disks lose power.
+SHIPPED_FSYNC = {setting.name: str(setting.default) for setting in BROKER_SETTINGS if setting.name == FLUSH_MESSAGES}
 
 
 class ClusterOnHosts(Cluster):
@@ -19,7 +24,7 @@ class ClusterOnHosts(Cluster):
 
     def __init__(self, network: Network, overrides: Mapping[str, str], *, advertises_addresses: bool = False) -> None:
         self.network, self._advertises_addresses = network, advertises_addresses
-        super().__init__(3, overrides, network.directory)
+        super().__init__(3, {**SHIPPED_FSYNC, **overrides}, network.directory)
         self.disks = {node_id: Disk(self.directory / str(node_id) / "disk") for node_id in self.ids}
         for node_id, disk in self.disks.items():
             self.brokers[node_id].data = disk.path / "data"

@@ -1,10 +1,13 @@
-"""The private network of each test, and the warning filter of the ledger's clients."""
+"""The private network or machine of each test, its seed, and the warning filter of the ledger's clients."""
 
+import os
 from collections.abc import Iterator
 from pathlib import Path
+from random import Random
 
 import pytest
 from crash.conftest import pytest_sessionfinish  # noqa: F401 - a hook that collects kafka-python's sockets
+from hosts.machine import Machine, private_machine
 from hosts.network import SUBNET, Network, private_network
 
 
@@ -22,3 +25,18 @@ def network(tmp_path: Path) -> Iterator[Network]:
     """
     with private_network(tmp_path) as made:
         yield made
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Iterator[Machine]:
+    """A machine whose power can be cut. All processes that the test starts run on it."""
+    with private_machine(tmp_path) as made:
+        yield made
+
+
+@pytest.fixture
+def random(request: pytest.FixtureRequest) -> Random:
+    """A generator that is seeded with BOARD_SEED and the test's name. A failure shows the command that draws the same again."""
+    seed = os.environ.get("BOARD_SEED") or "0"
+    print(f"replay: BOARD_SEED={seed} .venv/bin/pytest --tier=soak '{request.node.nodeid}'")
+    return Random(f"{seed}/{request.node.name}")

@@ -9,7 +9,7 @@ import os
 import struct
 from pathlib import Path
 
-from hosts.network import run
+from hosts.namespaces import run
 
 # From the kernel's <linux/ext4.h>.
 EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
@@ -18,7 +18,7 @@ SIZE_BYTES = 512 << 20
 
 
 class Disk:
-    """Mounted at `path`. Create and use it only inside a `Network`; the loop device is freed with its mount namespace."""
+    """Mounted at `path`. Create and use it only in a private mount namespace, with which its loop device is freed."""
 
     def __init__(self, path: Path) -> None:
         self.path, self._image = path, path.with_suffix(".ext4")
@@ -32,6 +32,10 @@ class Disk:
         # With the default of five seconds, the journal would make most new files durable without any fsync.
         run("mount", "-o", "loop,commit=600", self._image, self.path)
         self._device = self.path.stat().st_dev
+
+    def flush(self) -> None:
+        """Make everything durable that was written so far, such as what a test has prepared."""
+        run("sync", "--file-system", self.path)
 
     def cut_power(self) -> None:
         descriptor = os.open(self.path, os.O_RDONLY)

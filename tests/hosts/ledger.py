@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from crash.chaos_check import directory_problems, high_watermark_problems, settle
 from crash.chaos_load import PARTITIONS, QUIET, TOPIC, Load
 from hosts.cluster import CLIENT_PORT, ClusterOnHosts
-from hosts.network import run
+from hosts.namespaces import run
 from waiting import wait_until
 
 # Small segments and frequent checkpoints, so that faults meet them. Sessions and timeouts are the shipped ones.

@@ -6,7 +6,6 @@ namespace has a name, so the kernel removes each one with its last process and d
 A thread that has entered a host opens its sockets there. Threads and processes that it starts meanwhile stay there for good.
 """
 
-import ctypes
 import os
 import shutil
 import socket
@@ -18,9 +17,9 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
+from hosts.namespaces import CLONE_NEWNET, COMMAND_TIMEOUT_SECONDS, join, open_namespace, private_mounts, returning, run, unshare
 from waiting import wait_until
 
-CLONE_FS, CLONE_NEWNS, CLONE_NEWNET = 0x200, 0x20000, 0x40000000
 # Reserved for documentation (RFC 5737), so no real host has one of these addresses.
 SUBNET = "192.0.2"
 PACKAGES = {
@@ -32,8 +31,6 @@ PACKAGES = {
     "setpriv": "util-linux",
     "unshare": "util-linux",
 }
-COMMAND_TIMEOUT_SECONDS = 60
-_libc = ctypes.CDLL(None, use_errno=True)
 
 
 def why_unavailable() -> str | None:
@@ -47,43 +44,6 @@ def why_unavailable() -> str | None:
     return None
 
 
-def run(*command: str | Path, stdin: str = "") -> str:
-    """Run a command in the namespaces of this thread, and return its output."""
-    done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_SECONDS, check=False)
-    assert done.returncode == 0, f"{command} with {stdin!r} failed: {done.stderr}"
-    return done.stdout
-
-
-def _check(result: int) -> None:
-    if result != 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
-
-def _open_namespace(kind: str) -> int:
-    return os.open(f"/proc/thread-self/ns/{kind}", os.O_RDONLY)
-
-
-def _join(network: int, mounts: int) -> None:
-    directory = Path.cwd()
-    # The kernel lets a thread change its mount namespace only if it shares its working directory with no other thread.
-    _check(_libc.unshare(CLONE_FS))
-    _check(_libc.setns(mounts, CLONE_NEWNS))
-    _check(_libc.setns(network, CLONE_NEWNET))
-    os.chdir(directory)
-
-
-@contextmanager
-def _returning() -> Iterator[None]:
-    """Put this thread back into its present namespaces at the end of the block."""
-    network, mounts = _open_namespace("net"), _open_namespace("mnt")
-    try:
-        yield
-    finally:
-        _join(network, mounts)
-        os.close(network)
-        os.close(mounts)
-
-
 class Host:
     """A network namespace. All hosts of a network share one mount namespace, and so one /etc/hosts."""
 
@@ -91,14 +51,14 @@ class Host:
         self.name, self._mounts = name, mounts
         # Its address, and the name of its port on the switch.
         self.address = self.port = ""
-        with _returning():
-            _check(_libc.unshare(CLONE_NEWNET))
-            self.namespace = _open_namespace("net")
+        with returning():
+            unshare(CLONE_NEWNET)
+            self.namespace = open_namespace("net")
 
     @contextmanager
     def entered(self) -> Iterator[None]:
-        with _returning():
-            _join(self.namespace, self._mounts)
+        with returning():
+            join(self.namespace, self._mounts)
             yield
 
     def ip(self, *commands: str) -> None:
@@ -135,12 +95,10 @@ class Network:
         self._names.touch()
         sources = self.directory / "nsswitch.conf"
         sources.write_text("passwd: files\ngroup: files\nhosts: files\n")
-        with _returning():
-            _check(_libc.unshare(CLONE_NEWNS))
-            run("mount", "--make-rprivate", "/")
+        with private_mounts():
             run("mount", "--bind", self._names, "/etc/hosts")
             run("mount", "--bind", sources, "/etc/nsswitch.conf")
-            self._mounts = _open_namespace("mnt")
+            self._mounts = open_namespace("mnt")
         self._cleanup.callback(os.close, self._mounts)
 
     def _make_host(self, name: str) -> Host:

@@ -7,7 +7,7 @@ consumer group, and `check_ledger` asserts that each acknowledged record is stor
 from confluent_kafka import Producer
 from crash.chaos_check import batches, everything
 from crash.chaos_load import PARTITIONS, QUIET, TOPIC, value_of
-from hosts.cluster import CLIENT_PORT, ClusterOnHosts
+from hosts.cluster import CLIENT_PORT, FLUSH_MESSAGES, ClusterOnHosts
 from hosts.ledger import OVERRIDES, check_ledger, create_topic, running_load, wait_for_progress
 from hosts.network import Network
 from waiting import wait_until
@@ -36,15 +36,15 @@ def cut_all_and_restart(cluster: ClusterOnHosts) -> None:
     cluster.wait_until_in_sync()
 
 
-def test_with_fsync_a_power_cut_of_all_nodes_loses_nothing(network: Network) -> None:
-    with ClusterOnHosts(network, OVERRIDES | {"log.flush.interval.messages": "1"}) as cluster, running_load(cluster) as load:
+def test_a_power_cut_of_all_nodes_loses_nothing(network: Network) -> None:
+    with ClusterOnHosts(network, OVERRIDES) as cluster, running_load(cluster) as load:
         cut_all_and_restart(cluster)
         wait_for_progress(load)
         check_ledger(cluster, load)
 
 
 def test_without_fsync_a_power_cut_of_all_nodes_loses_the_end_of_the_log(network: Network) -> None:
-    with ClusterOnHosts(network, {}) as cluster:
+    with ClusterOnHosts(network, {FLUSH_MESSAGES: "1000000"}) as cluster:
         create_topic(cluster, TOPIC, PARTITIONS, {})
         write(cluster, range(100))
         cut_all_and_restart(cluster)

@@ -24,6 +24,16 @@ POSTS_MAX = PAGE_SIZE_MAX = 100
 POLL_SECONDS = 0.25
 
 
+def send_form(browser: requests.Session, url: str, **fields: str) -> None:
+    """Load a page and submit its form. Raises RequestException if the board is down or answers with an error."""
+    form = browser.get(url, timeout=ANSWER_TIMEOUT_SECONDS)
+    form.raise_for_status()
+    fields["csrfmiddlewaretoken"] = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', form.text)[0]
+    response = browser.post(url, fields, allow_redirects=False, timeout=ANSWER_TIMEOUT_SECONDS)
+    response.raise_for_status()
+    assert response.is_redirect, response.text
+
+
 class LivePage:
     """The event stream of an open page. `read` collects what has arrived, without waiting."""
 
@@ -81,18 +91,12 @@ class Visitors:
             self._board.made("article", "PATCH", f"articles/{post}", {"title": self._title})
             comment = self._board.made("comment", "POST", "comments", {"article_id": post, "content": name}, by=COMMENTER)
             self._comments.append(comment["id"])
+        web = self._board.urls["web"]
         # Each one has an address of their own, so they do not share the limits on requests for mail.
         with self._board.network.host(name).entered(), requests.Session() as browser:
-            self._send_form(browser, "/signup", name=name, password=secrets.token_urlsafe(12), email=f"{name}@example.org")
-            self._send_form(browser, "/forgot", name_or_email=name)
+            send_form(browser, f"{web}/signup", name=name, password=secrets.token_urlsafe(12), email=f"{name}@example.org")
+            send_form(browser, f"{web}/forgot", name_or_email=name)
         self._names.append(name)
-
-    def _send_form(self, browser: requests.Session, path: str, **fields: str) -> None:
-        url = self._board.urls["web"] + path
-        form = browser.get(url, timeout=ANSWER_TIMEOUT_SECONDS).text
-        fields["csrfmiddlewaretoken"] = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', form)[0]
-        response = browser.post(url, fields, allow_redirects=False, timeout=ANSWER_TIMEOUT_SECONDS)
-        assert response.is_redirect, response.text
 
     def arrivals(self, since: float, timeout_seconds: float, down: int | None = None) -> dict[str, float]:
         """Return for each path the seconds from `since` until all writes had arrived, or infinity if it took too long.
