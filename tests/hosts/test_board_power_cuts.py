@@ -33,7 +33,8 @@ from waiting import wait_until
 pytestmark = pytest.mark.timeout(900)
 WRITES = range(30, 90)
 # These may be stopped before the cut. The relays of posts and comments keep running, so that the brokers have work.
-WORKERS = ("popular worker", "read-view worker", "search worker", "notification worker", "web worker")
+READ_MODELS = ("popular", "read-view", "search", "notification")
+WORKERS = tuple(f"{service} worker" for service in (*READ_MODELS, "web"))
 
 
 class BoardOnMachine:
@@ -48,7 +49,8 @@ class BoardOnMachine:
         self.ledger = BoardLedger(board, mail)
 
     def stop_some_workers(self) -> None:
-        workers = [name for name in WORKERS if name in self.board.processes()]
+        # In low-memory mode, a worker is a part of its service's process.
+        workers = READ_MODELS if isinstance(self.board, SmallClub) else WORKERS
         self.board.must("stop", *self._random.sample(workers, self._random.randint(1, len(workers))))
 
     def cut_under_load(self) -> Acknowledged:
