@@ -3,7 +3,10 @@
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from django.db.backends.signals import connection_created
+
 from servicekit.app_config import ServiceConfig
+from servicekit.outbox.durability import make_commits_durable
 
 if TYPE_CHECKING:
     from servicekit.runtime.processes import Component
@@ -44,3 +47,6 @@ class OutboxConfig(ServiceConfig):
         make_other_relays,  # For further databases.
         make_log_watch,  # Detects that Kafka and the database disagree.
     )
+
+    def ready(self) -> None:
+        connection_created.connect(make_commits_durable)
