@@ -4,6 +4,7 @@ A write without an answer may or may not have happened, so the ledger keeps both
 article and comment services must have one of them, and every other part of the board must show the same one.
 """
 
+import hashlib
 import re
 import threading
 import time
@@ -11,6 +12,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from http import HTTPStatus
 from itertools import count
 from random import Random
@@ -22,7 +24,7 @@ from hosts.acknowledged import rows_at_cut
 from hosts.visitors import COMMENTER, send_form
 from mail_server import MailServer
 from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard
-from waiting import wait_until
+from waiting import TIMEOUT_SECONDS, wait_until
 
 PASSWORD = "outbox before broker"
 WRITERS = 3
@@ -31,6 +33,8 @@ PAGE_SIZE_MAX = 100
 MEMBERS_PER_LOAD = 8
 MEMBER_PAUSE_SECONDS_MAX = 0.5
 UNANSWERED_PAUSE_SECONDS = 0.2
+# Mail that a task had claimed at the cut waits for two minutes, and for ten more if it is to go with an interrupted one.
+CLAIMED_MAIL_SECONDS = 900
 COMMON_WORD = "heron"  # Every post has it, so one search finds them all.
 
 
@@ -92,7 +96,17 @@ class BoardLedger:
         self._comment_words: list[str] = []  # Also of comments that are deleted or were never stored.
         self._members: list[Member] = []
         self._numbers = count()
-        self._writes = self._interrupted_mails = 0
+        self._writes = 0
+        self._is_subscribed = False
+        self._interrupted: set[str] = set()  # The keys of mails.
+
+    def subscribe(self) -> None:
+        """Let the author get a mail about each comment."""
+        send_form(self._browser, f"{self._web}/settings/email", email="author@example.org", password=PASSWORD)
+        send_form(self._browser, f"{self._web}/settings/mail", frequency="at_once", language="en")
+        wait_until(lambda: self._mails_with("/mail/confirm"), "the link that confirms the address")
+        send_form(self._browser, self._web + re.findall(r"/mail/confirm\S+", "\n".join(self._mail.texts))[-1], redirects=False)
+        self._is_subscribed = True
 
     def _new_word(self) -> str:
         return f"word{next(self._numbers):04}"
@@ -195,8 +209,9 @@ class BoardLedger:
             return None
         article = _body(response)
         comments = self._items("comment", "comments", by=AUTHOR, article_id=entry.id)
-        entry.comment_ids = {comment["content"]: comment["id"] for comment in comments if not comment["deleted"]}
-        return Post(article["title"], bool(article["hidden_reason"]), bool(article["like_count"]), frozenset(entry.comment_ids))
+        comment_ids = {comment["content"]: comment["id"] for comment in comments if not comment["deleted"]}
+        entry.comment_ids |= comment_ids
+        return Post(article["title"], bool(article["hidden_reason"]), bool(article["like_count"]), frozenset(comment_ids))
 
     def check_views(self) -> None:
         """Wait until everything that is built from events shows what `check_origins` has found."""
@@ -259,32 +274,46 @@ class BoardLedger:
         page = self._browser.get(f"{self._web}/rules", timeout=ANSWER_TIMEOUT_SECONDS).text
         return int(re.findall(r"data-unseen[^>]*>(\d*)<", page)[0] or 0)
 
-    def check_tasks(self) -> None:
-        """Wait for every promised export and mail. A mail that the cut has interrupted is not sent again (ADR 0115)."""
+    def check_exports(self) -> None:
         for member in self._members:
             if member.awaits_export:
-                _wait_for(f"the export of {member.name}", lambda member=member: self._exported_name(member), member.name)
-
-        def are_sent() -> bool:
-            missing = [member for member in self._members if member.awaits_mail and not self._mails_to(member)]
-            return len(missing) <= self._interrupted_mails
-
-        wait_until(are_sent, "the reset links")
-
-    def note_interrupted_mails(self) -> None:
-        """Count the mails whose text the server may not have got. Call it between the cut and the next start."""
-        database = self._board.layout.paths.database_file(SERVICES["web"])
-        self._interrupted_mails = len(rows_at_cut(database, "SELECT key FROM sent_mail WHERE NOT is_confirmed"))
+                _wait_for(f"the export of {member.name}", partial(self._exported_name, member), member.name)
+                member.awaits_export = False  # The purge that follows deletes all exports.
 
     def _exported_name(self, member: Member) -> object:
         response = member.browser.get(f"{self._web}/settings/export/file", allow_redirects=False, timeout=ANSWER_TIMEOUT_SECONDS)
         return response.json()["account"]["name"] if response.status_code == HTTPStatus.OK else response.status_code
 
-    def _mails_to(self, member: Member) -> int:
-        return sum(member.name in text and "/reset?key=" in text for text in self._mail.texts)
+    def note_interrupted_mails(self) -> None:
+        """Note the mails whose text the server may not have got. Call it between the cut and the next start."""
+        database = self._board.layout.paths.database_file(SERVICES["web"])
+        self._interrupted = {key for (key,) in rows_at_cut(database, "SELECT key FROM sent_mail WHERE NOT is_confirmed")}
+
+    def check_mails(self) -> None:
+        """Wait for every promised mail, except one that a cut has interrupted, which is not sent again (ADR 0115)."""
+        keys = {word: self._mail_key(comment_id) for entry in self._entries for word, comment_id in entry.comment_ids.items()}
+        # The key of a reset link cannot be derived from outside, so these are only counted.
+        interrupted_links = len(self._interrupted - set(keys.values()))
+        names = [member.name for member in self._members if member.awaits_mail]
+        wait_until(lambda: len(self._not_mailed(names)) <= interrupted_links, f"the reset links of {names}")
+        if self._is_subscribed:
+            posts = [entry.possible[0] for entry in self._entries if _is_shown(entry.possible[0])]
+            words = [word for post in posts for word in post.comments if keys[word] not in self._interrupted]
+            _wait_for("no comment without a mail", lambda: self._not_mailed(words), [], CLAIMED_MAIL_SECONDS)
+
+    def _mail_key(self, comment_id: str) -> str:
+        """Return the key by which web records the author's mail about a comment (`board_web.mail.mailer.key_of`)."""
+        return hashlib.sha256(f"{self._board.person(AUTHOR)[0]} comment:{comment_id}".encode()).hexdigest()
+
+    def _mails_with(self, word: str) -> int:
+        return sum(word in text for text in self._mail.texts)
+
+    def _not_mailed(self, words: list[str]) -> list[str]:
+        return [word for word in words if not self._mails_with(word)]
 
     def check_no_mail_came_twice(self) -> None:
-        assert [member.name for member in self._members if self._mails_to(member) > 1] == []
+        words = [*self._comment_words, *(member.name for member in self._members)]
+        assert [word for word in words if self._mails_with(word) > 1] == []
 
 
 def _is_shown(post: Post | None) -> bool:
@@ -313,7 +342,7 @@ def _unless_unanswered() -> Iterator[None]:
         time.sleep(UNANSWERED_PAUSE_SECONDS)
 
 
-def _wait_for(what: str, look: Callable[[], object], expected: object) -> None:
+def _wait_for(what: str, look: Callable[[], object], expected: object, seconds: float = TIMEOUT_SECONDS) -> None:
     """Like `wait_until`, but a failure shows both values."""
     found: object = "no answer"
 
@@ -324,7 +353,7 @@ def _wait_for(what: str, look: Callable[[], object], expected: object) -> None:
         return found == expected
 
     try:
-        wait_until(is_right, what)
+        wait_until(is_right, what, seconds)
     except AssertionError as failure:
         failure.add_note(f"expected: {expected}\nfound:    {found}")
         raise

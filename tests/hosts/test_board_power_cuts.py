@@ -30,7 +30,7 @@ from running_board import EmbeddedBoard
 from small_club import SmallClub
 from waiting import wait_until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = pytest.mark.timeout(1800)
 WRITES = range(30, 90)
 # These may be stopped before the cut. The relays of posts and comments keep running, so that the brokers have work.
 READ_MODELS = ("popular", "read-view", "search", "notification")
@@ -74,7 +74,8 @@ class BoardOnMachine:
         acknowledged.check_log(self.servers)
         self.ledger.check_origins()
         self.ledger.check_views()
-        self.ledger.check_tasks()
+        self.ledger.check_exports()
+        self.ledger.check_mails()
         assert self.board.must("verify").endswith("no difference\n")
         wait_until(lambda: self.board.run("status").stdout.endswith("\nhealthy\n"), "a healthy board")
         assert "purged in" in self.board.must("purge")
@@ -116,6 +117,8 @@ def expect_power_cut() -> None:
 )
 def test_a_power_cut_loses_nothing(machine: Machine, random: Random, brokers: int, seed: int) -> None:
     with running(machine, brokers, random) as run:
+        if seed % 4 in (1, 2):  # Not in the ci tier, because such mail may take minutes after a cut.
+            run.ledger.subscribe()
         # A second cut meets logs that the purge has made begin in the middle.
         for _ in range(2 if seed % 5 == 2 else 1):
             if seed % 2 == 0:

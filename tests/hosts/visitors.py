@@ -24,14 +24,14 @@ POSTS_MAX = PAGE_SIZE_MAX = 100
 POLL_SECONDS = 0.25
 
 
-def send_form(browser: requests.Session, url: str, **fields: str) -> None:
-    """Load a page and submit its form. Raises RequestException if the board is down or answers with an error."""
+def send_form(browser: requests.Session, url: str, *, redirects: bool = True, **fields: str) -> None:
+    """Load a page and submit its form, whose success `redirects`. Raises RequestException if the board is down or fails."""
     form = browser.get(url, timeout=ANSWER_TIMEOUT_SECONDS)
     form.raise_for_status()
     fields["csrfmiddlewaretoken"] = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', form.text)[0]
     response = browser.post(url, fields, allow_redirects=False, timeout=ANSWER_TIMEOUT_SECONDS)
     response.raise_for_status()
-    assert response.is_redirect, response.text
+    assert response.is_redirect == redirects, response.text
 
 
 class LivePage:
