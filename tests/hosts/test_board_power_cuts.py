@@ -131,6 +131,8 @@ def test_a_power_cut_loses_nothing(machine: Machine, random: Random, brokers: in
 
 def test_a_planted_bug_is_found_when_the_brokers_do_not_fsync(machine: Machine, random: Random) -> None:
     expect_lost_data()
+    log_guard.expect("broker*", "flush.messages changes from 1|has lost records from offset")
+    log_guard.expect("*", "the log lacks its newest events")
     with running(machine, 3, random) as run:
         turn_off_fsync(run.servers)
         acknowledged = run.cut_under_load()
