@@ -1,8 +1,9 @@
 """Loses each store of a board in turn, or restores it from an older copy. The board must report it, and be repairable.
 
 A board's stores are the directories of the brokers, of Valkey, of the signing keys, and of each service's database.
-`./board republish` repairs the Kafka log by publishing the databases' state again. `noticed` returns the services that warn that
-their database and the log disagree.
+The workers repair a short Kafka log by publishing the databases' state again. After the loss of a database, `./board republish`
+does that. `noticed` returns the services that warn that their database and the log disagree, and `repairs` how often each one's
+worker has repaired it.
 """
 
 import shutil
@@ -21,7 +22,7 @@ from board_cli.services import GROUPS, SERVICES
 from confluent_kafka import OFFSET_END, TopicPartition
 from confluent_kafka.admin import AdminClient
 from expected_outages import expect_damaged_log, expect_lost_data
-from log_faults import noticed
+from log_faults import noticed, repairs, wait_for_repairs
 from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
@@ -32,11 +33,11 @@ pytestmark = [
 ]
 DATABASES = ("article", "comment", "web")
 ALL = set(DATABASES)
-# Each case: what happens, to which stores, which services notice it, and the message that they report.
+# Each case: what happens, to which stores, which services notice it, and the message with which they ask for a person.
 CASES = [
-    ("lost", "broker", ALL, "the log was lost"),
-    ("lost", "broker valkey", ALL, "the log was lost"),
-    ("older", "broker", ALL, "the log lacks its newest events"),
+    ("lost", "broker", ALL, ""),
+    ("lost", "broker valkey", ALL, ""),
+    ("older", "broker", ALL, ""),
     *(("older", name, {name}, "the database is older than the log") for name in DATABASES),
     *((how, name, set(), "") for name in ("valkey", "keys") for how in ("lost", "older")),
     # Lost databases come last, because the cases share a board and these leave little data to compare.
@@ -113,15 +114,18 @@ def test_lost_or_outdated_store_is_reported_and_repaired(
             shutil.copytree(directory, tmp_path / directory.name)
         board.up()
     write(board)
-    before = shown(board)
+    before, earlier_repairs = shown(board), repairs(board)
     board.down()
     for directory in directories(board, stores):
         shutil.rmtree(directory)
         if how == "older":
             shutil.copytree(tmp_path / directory.name, directory)
     board.up()
-    if who:
-        repair(board, who, message, before if "valkey" not in stores else None)
+    if "broker" in stores:
+        wait_for_repairs(board, who, earlier_repairs)
+    elif who:
+        repair(board, who, message, before)
+        assert repairs(board) == earlier_repairs
     assert board.must("verify").endswith("no difference\n")
     assert board.must("status").endswith("\nhealthy\n")
     after = shown(board)
@@ -153,7 +157,7 @@ def repair(board: EmbeddedBoard, who: set[str], message: str, good: dict[str, An
     wait_until(lambda: not noticed(board), "the warnings to end")
 
 
-def test_up_and_verify_say_how_to_repair_a_damaged_log(tmp_path: Path) -> None:
+def test_up_reports_a_damaged_log_and_verify_waits_for_its_repair(tmp_path: Path) -> None:
     expect_lost_data()
     expect_damaged_log()
     with embedded_board(tmp_path, brokers=1) as board:
@@ -164,10 +168,8 @@ def test_up_and_verify_say_how_to_repair_a_damaged_log(tmp_path: Path) -> None:
             file.seek(segment.stat().st_size // 2)
             file.write(bytes(4096))
         started = board.must("up", "--detach", "--low-memory", "--port-base", str(board.layout.port_base), "--brokers", "1")
-        for output in (started, board.run("verify").stderr):
-            assert "article: the log lacks its newest events" in output
-            assert "board republish" in output
-        board.must("republish")
+        assert "article: the log lacks its newest events" in started
+        assert "worker is repairing it" in started
         assert board.must("verify").endswith("no difference\n")
 
 
@@ -175,11 +177,12 @@ def test_truncated_log_and_outdated_database_are_repaired_on_apache_kafka(apache
     expect_lost_data()
     board = apache_kafka_board
     write(board)
-    before = shown(board)
+    before, earlier_repairs = shown(board), repairs(board)
     admin = AdminClient({"bootstrap.servers": board.bootstrap_servers})
     for done in admin.delete_records([TopicPartition("article-topic", number, OFFSET_END) for number in range(3)]).values():
         done.result(TIMEOUT_SECONDS)
-    repair(board, {"article", "web"}, "the beginning of the log was deleted", before)
+    wait_for_repairs(board, {"article", "web"}, earlier_repairs)
+    assert board.must("verify").endswith("no difference\n")
     assert shown(board) == before
     # Restore an older copy of the comment database while the board runs.
     path = board.layout.paths.database_file(SERVICES["comment"])

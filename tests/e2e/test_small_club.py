@@ -65,11 +65,7 @@ def test_damaged_log_file_is_reported_and_repaired_and_a_backup_restores_with_on
             file.write(bytes(SECTOR_BYTES))
         board.up()
         assert NOTICE not in board.printed
-        cause = f"article needs repair: the log lacks its newest events ({segment.parent.name} ends at"
-        wait_until(lambda: cause in board.run("status").stdout, "the warning")
-        status = board.run("status")
-        assert status.returncode == 1 and "board republish" in status.stdout
-        board.must("republish")
+        assert f"article: the log lacks its newest events ({segment.parent.name} ends at" in board.printed
         assert board.must("verify").endswith("no difference\n")
         wait_until(lambda: board.run("status").returncode == 0, "the warning to end")
         board.must("backup", str(tmp_path / "board.zip"))

@@ -97,6 +97,9 @@ def expect_repairs() -> None:
 def expect_lost_data() -> None:
     """The log, a database or Valkey is empty or older than the others."""
     expect("*", r"Run `board republish`|then run `board republish`|has lost its database")
+    expect("*", r"worker is repairing it|the repair of the log has not ended")
+    # A broker that has lost a running producer's last records refuses its next one. The relay then makes a new producer.
+    expect("*", r"failed due to sequence desynchronization", traceback=True)
     expect("*", r"is read from its beginning|records of \S+ are lost|was replaced, or this is another|everything is read again")
     expect("*", r"has changed below the position|may still have events that the log has lost")
     expect("*", r"offset reset .*Offset out of range")

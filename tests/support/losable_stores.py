@@ -132,6 +132,13 @@ class Stores:
         with self.relaying():
             return republish(**options)
 
+    def repair(self) -> bool:
+        """Do what the worker does when it has found a fault, and return whether it has tried a repair."""
+        publisher = configured_publisher()
+        assert publisher is not None
+        with self.relaying():
+            return LogWatch(publisher).repair(threading.Event())
+
     def _read(self) -> tuple[dict[Partition, range], list[Any]]:
         self.send()
         with closing(reader(self.address, "test")) as consumer:

@@ -104,7 +104,7 @@ def test_number_of_printed_differences_is_limited(capsys: pytest.CaptureFixture[
     assert capsys.readouterr().out.endswith("no difference\n")
 
 
-@pytest.mark.parametrize(("brokers", "remedy"), [(1, "up --low-memory.* republish"), (3, "copies another replica")])
+@pytest.mark.parametrize(("brokers", "remedy"), [(1, "up --low-memory.* repairs it"), (3, "copies another replica")])
 def test_unreadable_log_is_reported_with_its_remedy(tmp_path, monkeypatch, brokers, remedy) -> None:
     monkeypatch.setattr(verify, "read_log", Mock(side_effect=UnreadableLog("article-topic-0 cannot be read")))
     with pytest.raises(CliError, match=f"article-topic-0 cannot be read.*{remedy}"):
@@ -117,8 +117,11 @@ def test_incomplete_log_ends_the_command_only_if_a_service_confirms_a_fault(tmp_
     monkeypatch.setattr(verify, "read_log", lambda *_: log)
     monkeypatch.setattr(verify.republishing, "fault", lambda layout, service, progress: faults.get(service.name))
     assert verify._read_intact_log(Layout(tmp_path), print) is log
+    faults["comment"] = "comment: the log was lost. The service's worker is repairing it"
+    with pytest.raises(verify.Delayed, match="comment: the log was lost"):
+        verify._read_intact_log(Layout(tmp_path), print)
     faults["article"] = "article: run republish"
-    with pytest.raises(CliError, match=r"needs repair\n    article: run republish$"):
+    with pytest.raises(CliError, match=r"(?s)needs repair\n.*    article: run republish"):
         verify._read_intact_log(Layout(tmp_path), print)
 
 

@@ -168,7 +168,7 @@ def test_lost_log_is_detected_and_refilled(stores: Stores) -> None:
     later = write("later")
     assert stores.fault() == "lost log"
     assert len(stores.lacks()) == 3
-    with pytest.raises(CommandError, match=r"the log was lost \(article-topic had the id .*\. Run `board republish`"):
+    with pytest.raises(CommandError, match=r"the log was lost \(article-topic had the id .* worker is repairing it"):
         call_command("republish", "--check")
     with pytest.raises(CommandError, match="the log was lost"):
         call_command("purge", "before", "--check-log", "--began", now().isoformat())

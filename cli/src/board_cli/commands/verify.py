@@ -171,16 +171,18 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
 
 
 def _read_intact_log(layout: Layout, show: Callable[[int], object]) -> LogView:
-    """Read the log. Raises CliError with the remedy if it needs repair, since waiting for its consumers would not help."""
+    """Read the log. Raises Delayed while the workers repair it, and CliError with the remedy if a person has to."""
     try:
         log = read_log(layout.bootstrap_servers, show)
     except UnreadableLog as error:
         raise CliError(f"{error}. A broker's file may be damaged: {_damage_remedy(layout)}") from error
     if log.lacks():  # That is also the case during a republish, so the services have to confirm it.
         no_bar = Progress(disable=True)  # The caller shows one.
-        faults = [republishing.fault(layout, service, no_bar) for service in republishing.publishers()]
-        if any(faults):
-            raise CliError("\n    ".join(["nothing was compared, because the log needs repair", *filter(None, faults)]))
+        faults = [fault for service in republishing.publishers() if (fault := republishing.fault(layout, service, no_bar))]
+        if not all(fault.endswith(republishing.REPAIRING) for fault in faults):
+            raise CliError("\n    ".join(["nothing was compared, because the log needs repair", *faults]))
+        if faults:
+            raise Delayed("; ".join(faults))
     return log
 
 
@@ -190,7 +192,7 @@ def _damage_remedy(layout: Layout) -> str:
             f"if `{PROGRAM} status` shows no other fault, stop that partition's leader, move its directory of the partition "
             "away, and start it again, so that it copies another replica"
         )
-    return f"run `{PROGRAM} down`, then `{PROGRAM} up --low-memory`, which cuts it at the damage, and then `{PROGRAM} republish`"
+    return f"run `{PROGRAM} down`, then `{PROGRAM} up --low-memory`, which cuts it at the damage and repairs it"
 
 
 def _compare_notifications(

@@ -29,6 +29,8 @@ POLL_SECONDS = 0.1
 READ_BYTES = 1 << 16
 # The values of a republish's "fault" (how the database and the log disagreed) that mean that acknowledged writes are gone.
 LOSSES = ("older database", "lost database")
+# This ends a service's description of a fault that needs no command (`servicekit.outbox.position_table`).
+REPAIRING = "worker is repairing it"
 Check = Callable[[], None]  # This is called repeatedly while a command runs, and may raise an exception to end the command.
 _lock_descriptors: ContextVar[tuple[int, ...]] = ContextVar("lock_descriptors", default=())  # See `sharing_lock`.
 

@@ -12,7 +12,6 @@ id, and a `revision`. The revision is an optimistic lock: `notice` (record a fau
 from typing import Any
 
 import pytest
-from django.utils import timezone
 from servicekit.outbox import position_table as table
 from servicekit.outbox.faults import Fault
 from servicekit.outbox.models import OutboxEvent
@@ -57,7 +56,9 @@ def test_an_offset_that_is_used_again_shows_that_the_log_has_lost_records() -> N
     record(Sending(), 7)
     record(Sending(), 3, 4)
     assert (table.state(), stored("sent")) == ("older log", [5])
-    expected = "the log lacks its newest events (posts-0 had reached offset 8, and went on at 3). Run `board republish`"
+    expected = (
+        "the log lacks its newest events (posts-0 had reached offset 8, and went on at 3). The service's worker is repairing it"
+    )
     assert table.describe(before := standing()) == expected
     record(Sending(), 4, 5)
     assert (table.describe(standing()), standing().revision) == (expected, before.revision + 1)
@@ -66,29 +67,52 @@ def test_an_offset_that_is_used_again_shows_that_the_log_has_lost_records() -> N
 
 def test_only_a_worse_fault_replaces_the_recorded_one_and_stale_updates_are_ignored() -> None:
     outdated = standing()
-    # From mild to severe, the faults are CUT_LOG, OLDER_LOG, OLDER_DATABASE and LOST_LOG. So "b" is the one that stays.
+    # From mild to severe, the faults are CUT_LOG, OLDER_LOG, LOST_LOG and OLDER_DATABASE. So "b" is the one that stays.
     for fault, evidence in (
         (Fault.CUT_LOG, "a"),
         (Fault.OLDER_DATABASE, "b"),
         (Fault.OLDER_DATABASE, "c"),
         (Fault.OLDER_LOG, "d"),
+        (Fault.LOST_LOG, "d"),
     ):
         table.notice(standing(), fault, evidence)
-    table.notice(outdated, Fault.LOST_LOG, "e")
+    table.notice(outdated, Fault.LOST_DATABASE, "e")
     table.move(outdated, FIRST, examined=4)
     table.clear(outdated)
-    expected = "the database is older than the log (b). Run `board republish`, which deletes what only the log has"
-    assert (table.describe(standing()), table.positions()) == (expected, {})
+    advice = "Check that the board has the right database and cluster. Run `board republish`, which deletes what only the log has"
+    assert (table.describe(standing()), table.positions()) == (f"the database is older than the log (b). {advice}", {})
     for _ in range(2):
         table.clear(standing())
     # Two faults and one `clear` have raised the revision.
     assert (standing().fault, standing().evidence, standing().noticed_at, standing().revision) == ("", "", None, 3)
 
 
-@pytest.mark.parametrize("sent_ids", [(), (2, 3)])
-def test_repair_resets_the_positions_to_the_partitions_of_the_current_log(sent_ids: tuple[int, ...]) -> None:
-    for row_id in (*sent_ids, 4):
-        OutboxEvent.objects.create(id=row_id, value=b"", sent_at=timezone.now() if row_id in sent_ids else None)
+def test_an_offset_that_was_examined_and_is_used_again_shows_that_the_log_has_lost_records() -> None:
+    record(Sending(), 1)
+    table.move(standing(), FIRST, examined=9)
+    record(Sending(), 5)
+    assert (table.state(), stored("sent")) == ("older log", [6])
+
+
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_repair_counts_no_row_id_as_sent_that_the_database_will_assign_again(is_restored: bool) -> None:
+    row = OutboxEvent.objects.create(value=b"")
+    Sending().record([row.id + 1000 * is_restored], [])
+    highest = standing().highest_sent
+    row.delete()
+    table.start_over({}, {})
+    assert standing().highest_sent < OutboxEvent.objects.create(value=b"").id
+    assert is_restored or standing().highest_sent == highest
+
+
+@pytest.mark.parametrize(("topic_id", "begin", "covered"), [("id", 6, 6), ("id", 5, 0), ("new id", 9, 0)])
+def test_repair_remembers_the_last_republish_if_the_log_still_has_it(topic_id: str, begin: int, covered: int) -> None:
+    table.move(standing(), FIRST, topic_id="id", covered=6)
+    table.start_over({FIRST: topic_id}, {FIRST: begin})
+    assert stored("covered") == [covered]
+
+
+def test_repair_resets_the_positions_to_the_partitions_of_the_current_log() -> None:
     for partition in (0, 1):
         record(Sending(), 7, partition=partition)
     table.cover({FIRST: 6})
@@ -100,6 +124,6 @@ def test_repair_resets_the_positions_to_the_partitions_of_the_current_log(sent_i
         [FIRST],
         ["new id", 0, "", 2, 0],
     )
-    assert (standing().revision, standing().highest_sent) == (1, max(sent_ids, default=0))
+    assert standing().revision == 1
     table.move(present, FIRST, examined=4)
     assert stored("examined") == [4]

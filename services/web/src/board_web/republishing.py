@@ -65,4 +65,4 @@ class ViewCounts(Table):
                 yield counting_events.viewed(views)
 
 
-PUBLISHER = Publisher(user_types.SOURCE, [Accounts(), ViewCounts()])
+PUBLISHER = Publisher(user_types.SOURCE, [Accounts(), ViewCounts()], resent_types={user_types.DECIDED, user_types.DELETED})

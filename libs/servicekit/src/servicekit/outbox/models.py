@@ -49,7 +49,7 @@ class OutboxEvent(models.Model):
 
 
 class RelayLease(models.Model):
-    """The single row that says which relay may send. `expires_ms` is in milliseconds since the Unix epoch."""
+    """The row that says which relay may send, and those of `repair_lease`. `expires_ms` counts from the Unix epoch."""
 
     name = models.CharField(max_length=64, primary_key=True)
     holder = models.UUIDField()

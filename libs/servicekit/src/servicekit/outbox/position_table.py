@@ -3,6 +3,7 @@
 Each record has a header that names the database and the row that it comes from, and the database stores the offset after the last
 record in each partition. By comparing the two, `servicekit.upkeep.republishing` can tell which of them was lost or replaced by an
 older copy. Such a fault stays in the single `LogStanding` row until a republish (publishing the whole state again) has ended.
+A second header repeats the position that the record replaces, so a loss shows even after newer records have filled its offsets.
 
 `LogStanding.revision` is an optimistic lock. Functions that take `seen`, the row as the caller has read it, use it to discard a
 finding that a later fault or repair has made obsolete. Only services with the setting REPUBLISH maintain these tables.
@@ -17,21 +18,24 @@ from typing import Any, NamedTuple, Self
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import F, Max, QuerySet
+from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from servicekit.db import plain_sql
 from servicekit.db.sqlite_lock import write_lock
-from servicekit.outbox import databases
-from servicekit.outbox.faults import AGREES, NOT_EXAMINED, Fault
+from servicekit.outbox import databases, repair_lease
+from servicekit.outbox.faults import AGREES, NOT_EXAMINED, SHORT_LOG, Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.outbox.records import ATTRIBUTE_PREFIX, record_of
 from servicekit.runtime.project import service_name
 
 HEADER = "outbox"
 _HEADER_VALUE = re.compile(r"(?P<service>.+)/(?P<database>[0-9a-f]{32})/(?P<row_id>[0-9]{1,18})")
+PREVIOUS_HEADER = "outbox-previous"
+_PREVIOUS_VALUE = re.compile(rb"([0-9]{1,18})/([0-9a-f]{32})")
 Partition = tuple[str, int]  # The topic and the number of the partition.
 # The statements of every batch are plain SQL, which costs a fraction of what the ORM needs to build them.
+_POSITIONS = "SELECT p.topic, p.partition, p.sent, p.digest, p.examined FROM log_position p"
 _MOVE = 'UPDATE log_position SET sent = %s, digest = %s WHERE topic = %s AND "partition" = %s AND sent BETWEEN %s AND %s'
 _CAUSES = {
     Fault.CUT_LOG: "the beginning of the log was deleted",
@@ -40,9 +44,11 @@ _CAUSES = {
     Fault.LOST_LOG: "the log was lost",
     Fault.LOST_DATABASE: "the database was lost",
 }
-_REMEDY = "Run `board republish`"
+_REPAIRING = "The service's worker is repairing it"
+_GIVEN_UP = f"The service's worker has tried {repair_lease.ATTEMPTS_MAX} repairs in a day; see its log. Run `board republish`"
 _REMEDIES = {
-    Fault.OLDER_DATABASE: f"{_REMEDY}, which deletes what only the log has",
+    Fault.OLDER_DATABASE: "Check that the board has the right database and cluster. "
+    "Run `board republish`, which deletes what only the log has",
     Fault.LOST_DATABASE: "Restore it from a backup, then run `board republish`. "
     "To go on without it, and delete what only the log has, run `board republish --accept-loss`",
 }
@@ -61,6 +67,20 @@ class SourceHeader(NamedTuple):
         value = dict(headers).get(HEADER)
         match = _HEADER_VALUE.fullmatch(value.decode(errors="replace")) if isinstance(value, bytes) else None
         return cls(match["service"], match["database"], int(match["row_id"])) if match is not None else None
+
+
+class Sent(NamedTuple):
+    """An event that Kafka has acknowledged: the offset after it, and its `digest`."""
+
+    end: int
+    digest: str
+
+    @classmethod
+    def before(cls, headers: Iterable[tuple[str, bytes | str | None]]) -> Self | None:
+        """Return the database's last event in the partition when the record with these headers was sent, if they name one."""
+        value = dict(headers).get(PREVIOUS_HEADER)
+        match = _PREVIOUS_VALUE.fullmatch(value) if isinstance(value, bytes) else None
+        return cls(int(match[1]), match[2].decode()) if match is not None else None
 
 
 def is_enabled() -> bool:
@@ -108,22 +128,32 @@ def cause(found: LogStanding) -> str:
 
 def describe(found: LogStanding) -> str | None:
     """Describe the recorded fault with its remedy, or return None if there is no fault."""
-    return f"{cause(found)}. {_REMEDIES.get(Fault(found.fault), _REMEDY)}" if found.fault else None
+    if found.fault in SHORT_LOG:
+        return f"{cause(found)}. {_REPAIRING if repair_lease.has_attempts_left() else _GIVEN_UP}"
+    return f"{cause(found)}. {_REMEDIES[Fault(found.fault)]}" if found.fault else None
 
 
 class Sending:
-    """Adds the header to the records of one batch of the relay, and stores the offsets at which they were written.
+    """Adds the headers to the records of one batch of the relay, and stores the offsets at which they were written.
 
     Create it before the batch is sent. It reads the stored positions then, so in an intact log the whole batch lands after them.
     """
 
     def __init__(self) -> None:
         self._standing, self._alias = standing(), databases.main()
-        stored = plain_sql.rows("SELECT p.topic, p.partition, p.sent FROM log_position p", using=self._alias)
-        self._old_ends: dict[Partition, int] = {(topic, number): sent for topic, number, sent in stored}
+        self._last_sent: dict[Partition, Sent] = {}
+        self._old_ends: dict[Partition, int] = {}  # The log is known to have reached these offsets.
+        for topic, number, sent, last_digest, examined in plain_sql.rows(_POSITIONS, using=self._alias):
+            self._last_sent[topic, number] = Sent(sent, last_digest)
+            self._old_ends[topic, number] = max(sent, examined)
 
-    def headers(self, row: OutboxEvent) -> list[tuple[str, str]]:
-        return [(HEADER, f"{service_name()}/{self._standing.database.hex}/{row.id}")]
+    def headers(self, row: OutboxEvent, number: int | None = None) -> list[tuple[str, str]]:
+        """Return the headers for a row that goes to the partition with this number, or to one that is not known."""
+        headers = [(HEADER, f"{service_name()}/{self._standing.database.hex}/{row.id}")]
+        previous = self._last_sent.get((row.topic, number)) if number is not None else None
+        if previous is not None and previous.end:
+            headers.append((PREVIOUS_HEADER, f"{previous.end}/{previous.digest}"))
+        return headers
 
     def record(self, row_ids: Sequence[int], placed: Sequence[tuple[OutboxEvent, int, int]]) -> None:
         """Store the new positions. Call it in the transaction that marks the rows as sent.
@@ -145,7 +175,8 @@ class Sending:
                 # The broker has reused an offset that it had already acknowledged, so the log has lost records.
                 evidence = f"{topic}-{number} had reached offset {old_end}, and went on at {first_offset}"
                 notice(self._standing, Fault.OLDER_LOG, evidence, is_new=True)
-                replaced_ends = old_end, old_end  # Move it back, unless it has changed meanwhile.
+                last_end = self._last_sent[topic, number].end
+                replaced_ends = last_end, last_end  # Move it back, unless it has changed meanwhile.
             plain_sql.execute(_MOVE, offset + 1, digest_of_row(row), topic, number, *replaced_ends, using=self._alias)
 
 
@@ -196,10 +227,14 @@ def start_over(topic_ids: Mapping[Partition, str], begins: Mapping[Partition, in
         for partition in positions().keys() - begins.keys():
             _position(partition, exists=True).delete()
         for partition, offset in begins.items():
-            _position(partition).update(topic_id=topic_ids[partition], sent=0, digest="", examined=offset, covered=0)
+            position = _position(partition)
+            position.exclude(topic_id=topic_ids[partition], covered__lte=offset).update(covered=0)
+            position.update(topic_id=topic_ids[partition], sent=0, digest="", examined=offset)
         locked_row.revision += 1
-        # Recompute the highest sent id, because a database that was restored from a backup may assign the same row ids again.
-        locked_row.highest_sent = OutboxEvent.objects.filter(sent_at__isnull=False).aggregate(last=Max("id"))["last"] or 0
+        # A database that was restored from a backup assigns the same row ids again, and those are not sent yet.
+        probe = OutboxEvent.objects.create(topic="", key="", value=b"")
+        locked_row.highest_sent = min(locked_row.highest_sent, probe.id)
+        probe.delete()
         locked_row.save(update_fields=["revision", "highest_sent"])
     return locked_row
 

@@ -44,7 +44,7 @@ class Record:
 def record_of(row: OutboxEvent) -> Record:
     """Return the record that is sent for the row of an event, whichever release has written it. The row must not hold a task.
 
-    The relay may add the headers `traceparent` and `outbox`, which describe one try to send it. A damaged row can raise anything.
+    The relay may add headers that describe one try to send it, such as `traceparent`. A damaged row can raise anything.
     """
     key, stored = keys.for_record(row), bytes(memoryview(row.value))
     if not has_options(stored):

@@ -34,11 +34,11 @@ def take(producer: Mock) -> list[dict[str, Any]]:
 @pytest.mark.parametrize(("partition", "offset"), [(0, 0), (2, 5)])
 def test_record_gets_its_headers_and_partition_and_its_offset_is_recorded(partition: int, offset: int) -> None:
     producer, (row,) = Mock(), rows_of("a")
-    delivery = Delivery(producer, [row], lambda row: [("row", row.key)], lambda *place: {("t", b"a"): partition}[place])
+    delivery = Delivery(producer, [row], lambda row, at: [(row.key, str(at))], lambda *place: {("t", b"a"): partition}[place])
     assert not delivery.advance()
     (sent,) = take(producer)
     content_type = ("content-type", b"application/cloudevents+json; charset=UTF-8")
-    assert (sent["partition"], sent["headers"]) == (partition, [content_type, ("row", "a")])
+    assert (sent["partition"], sent["headers"]) == (partition, [content_type, ("a", str(partition))])
     report = Mock(partition=lambda: partition, offset=lambda: offset)
     producer.poll.side_effect = lambda seconds: sent["on_delivery"](None, report)
     assert (delivery.advance(), delivery.is_done(), delivery.acknowledged) == (True, True, [0])

@@ -21,6 +21,7 @@ from servicekit.outbox import position_table
 from servicekit.outbox.models import LogStanding, OutboxEvent, RelayLease
 from servicekit.outbox.publishing import NewEvent, now, outbox_row, publish
 from servicekit.outbox.records import record_of
+from servicekit.outbox.sending.partitioning import Partitioner
 from servicekit.outbox.sending.relay import Relay
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.reading import records
@@ -98,6 +99,7 @@ class Log:
 def log(database: Any, tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Log]:
     settings.REPUBLISH = "has a position table"
     monkeypatch.setitem(SOURCES, TOPIC, ("sample_service",))
+    monkeypatch.setattr(Partitioner, "choose", Mock(return_value=0))  # As for a topic whose event types are declared.
     log = Log(tmp_path, settings)
     log.start()
     yield log
@@ -183,6 +185,28 @@ def test_an_equal_event_at_the_offset_of_a_lost_one_is_a_fault(log: Log, event: 
     other = record_of(outbox_row(event, now()))
     log.produce(other.key, other.value, other.headers)
     assert fault() == "older log"
+
+
+@pytest.mark.parametrize("others", [2, 3], ids=["at its end", "beyond its end"])
+def test_a_loss_is_found_after_the_relay_has_gone_on_behind_the_records_of_others(log: Log, others: int) -> None:
+    log.create({})
+    log.copy()
+    send(PLACED, PLACED)
+    log.restore()
+    for _ in range(others):
+        log.produce(b"7", b"Another service's event.")
+    send(PLACED)
+    send(PLACED)
+    assert (position_table.standing().fault, fault()) == ("", "older log")
+
+
+def test_batches_between_the_records_of_others_are_no_fault_nor_is_their_compaction(log: Log) -> None:
+    log.create(COMPACTED)
+    for _ in range(2):
+        send(PLACED, PLACED)
+        log.produce(b"8", b"Another service's event.")
+    log.wait_until_removed(1)
+    assert fault() == ""
 
 
 @any_event

@@ -104,4 +104,4 @@ def _tombstone_from(article_id: int, in_log: Logged) -> Tombstone | None:
     return Tombstone.objects.get_or_create(id=article_id, defaults=fields)[0]
 
 
-PUBLISHER = Publisher(types.SOURCE, [Articles()])
+PUBLISHER = Publisher(types.SOURCE, [Articles()], resent_types={types.DECIDED})

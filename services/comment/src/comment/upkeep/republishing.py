@@ -69,4 +69,4 @@ def lock_threads(article_ids: Collection[int]) -> dict[int, Thread]:
     return {thread.article_id: thread for thread in Thread.objects.select_for_update().filter(pk__in=article_ids).order_by("pk")}
 
 
-PUBLISHER = Publisher(types.SOURCE, [Threads(), Comments()])
+PUBLISHER = Publisher(types.SOURCE, [Threads(), Comments()], resent_types={types.DECIDED, types.DELETED})

@@ -24,7 +24,8 @@ log = logging.getLogger(__name__)
 POLL_SECONDS = 0.05
 # The rows of one topic and key that are not acknowledged yet, oldest first.
 Rows = deque[OutboxEvent]
-MoreHeaders = Callable[[OutboxEvent], list[tuple[str, str]]]
+# Returns further headers for a row and its partition, which is None if the client chooses it.
+MoreHeaders = Callable[[OutboxEvent, int | None], list[tuple[str, str]]]
 # Returns the partition for a topic and a key, or None to leave the choice to the client.
 ChoosePartition = Callable[[str, bytes], int | None]
 
@@ -44,7 +45,7 @@ class Delivery:
         self,
         producer: Any,
         rows: Sequence[OutboxEvent],
-        headers: MoreHeaders = lambda row: [],
+        headers: MoreHeaders = lambda row, partition: [],
         choose_partition: ChoosePartition = lambda topic, key: None,
     ) -> None:
         self.acknowledged: list[int] = []
@@ -89,7 +90,7 @@ class Delivery:
             record = record_of(row)
             partition = self._partition_of(row, record.key)
             span = SendSpan(row.topic, bytes(row.value))  # The row has the event's trace context, also if the record is bare.
-            headers = record.headers | dict(self._headers(row)) | dict(span.headers)
+            headers = record.headers | dict(self._headers(row, partition)) | dict(span.headers)
             self._producer.produce(
                 row.topic,
                 key=record.key,

@@ -6,7 +6,7 @@ may be deleted, since their state was published again. A fault needs proof: a br
 """
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from itertools import islice
 
@@ -21,6 +21,7 @@ from servicekit.envelope import BadEvent, parse_object
 from servicekit.outbox import position_table
 from servicekit.outbox.faults import Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
+from servicekit.outbox.position_table import Sent
 from servicekit.outbox.records import ATTRIBUTE_PREFIX
 from servicekit.runtime.project import bootstrap_servers, service_name
 from servicekit.upkeep.republishing.reading import Records, records
@@ -37,6 +38,25 @@ class Found(Exception):
     def __init__(self, fault: Fault, evidence: str) -> None:
         super().__init__(evidence)
         self.fault = fault
+
+
+class _Predecessors:
+    """Each record names the last event of the batch before its own. This collects those that were not just seen in the log."""
+
+    def __init__(self, standing: LogStanding) -> None:
+        self._database = standing.database.hex
+        self._last_seen: dict[Partition, Sent] = {}
+        self._last_named: dict[Partition, Sent | None] = {}
+        self.unseen: set[tuple[Partition, Sent]] = set()
+
+    def take(self, partition: Partition, message: Message) -> None:
+        header = position_table.SourceHeader.of(headers_of(message))
+        if header is None or header.database != self._database:
+            return
+        named = Sent.before(headers_of(message))
+        if named is not None and named not in (self._last_seen.get(partition), self._last_named.get(partition)):
+            self.unseen.add((partition, named))
+        self._last_seen[partition], self._last_named[partition] = _as_sent(message), named
 
 
 class Examiner:
@@ -90,6 +110,30 @@ class Examiner:
         position_table.note_examined(standing)
         return True
 
+    def is_only_short(self, check: Callable[[], None]) -> bool:
+        """Return whether the database knows all of this service's events in a log that was just examined. If not, record that.
+
+        `examine` stops at the first fault, and its offsets mean nothing in a log that has changed. So this reads everything since
+        the last republish, which has overridden the events before it. `check` is called often, and may raise to end the reading.
+        """
+        standing, positions = position_table.standing(), position_table.positions()
+        ranges = dict(self.ranges)
+        for partition, offsets in self.ranges.items():
+            position = positions.get(partition)
+            if position is not None and position.topic_id == self.topic_ids[partition] and position.covered in offsets:
+                ranges[partition] = range(position.covered, offsets.stop)
+        try:
+            with closing(self._read(ranges)) as log_records:
+                while batch := list(islice(log_records, BATCH)):
+                    self._check_sources(standing, [message for _, message in batch])
+                    check()
+        except Found as found:
+            # The events of another board's cluster may be older than this database, which is not lost for that reason.
+            fault = found.fault if self.has_same_topic() else Fault.OLDER_DATABASE
+            position_table.notice(position_table.standing(), fault, str(found))
+            return False
+        return True
+
     def examine_with_retries(self) -> None:
         """Examine to the end, and retry for RETRY_TIMEOUT_SECONDS while a broker fails. Raises the errors of `examine`."""
         deadline = time.monotonic() + RETRY_TIMEOUT_SECONDS
@@ -128,20 +172,26 @@ class Examiner:
 
     def _check_last_event(self, position: LogPosition, offsets: range) -> None:
         """Check that the last event that the relay has sent is still at the offset that the broker acknowledged."""
-        partition, name = (position.topic, position.partition), f"{position.topic}-{position.partition}"
-        if position.sent <= offsets.start or self._confirmed.get(partition) == (offsets.stop, position.sent):
-            return  # Nothing was sent, or the event was deleted with the log's beginning, or it was already checked.
-        if position.sent > offsets.stop:
-            if self._is_out_of_range(partition, position.sent):
-                raise Found(Fault.OLDER_LOG, f"{name} ends at offset {offsets.stop}, and had reached {position.sent}")
+        partition = (position.topic, position.partition)
+        if self._confirmed.get(partition) != (offsets.stop, position.sent):
+            self._check_event(partition, Sent(position.sent, position.digest), offsets)
+            if position.sent <= offsets.stop:
+                self._confirmed[partition] = (offsets.stop, position.sent)
+
+    def _check_event(self, partition: Partition, sent: Sent, offsets: range) -> None:
+        """Raise Found if the log, which has these offsets, has lost an event that it had acknowledged."""
+        topic, number = partition
+        if sent.end <= offsets.start:
+            return  # Nothing was sent, or the event was deleted with the log's beginning.
+        if sent.end > offsets.stop:
+            if self._is_out_of_range(partition, sent.end):
+                raise Found(Fault.OLDER_LOG, f"{topic}-{number} ends at offset {offsets.stop}, and had reached {sent.end}")
             return
-        last_records = self._read({partition: range(position.sent - 1, position.sent)})
-        digests = [position_table.digest(message.value(), headers_of(message)) for _, message in last_records]
+        found = [_as_sent(message) for _, message in self._read({partition: range(sent.end - 1, sent.end)})]
         # Compaction leaves a gap where it has removed a record, but never puts another record at that offset.
-        was_compacted = not digests and self._topics.is_compacted(position.topic)
-        if digests != [position.digest] and not was_compacted:
-            raise Found(Fault.OLDER_LOG, f"{name} has another record at offset {position.sent - 1} than was sent")
-        self._confirmed[partition] = (offsets.stop, position.sent)
+        was_compacted = not found and self._topics.is_compacted(topic)
+        if found != [sent] and not was_compacted:
+            raise Found(Fault.OLDER_LOG, f"{topic}-{number} has another record at offset {sent.end - 1} than was sent")
 
     def _is_out_of_range(self, partition: Partition, offset: int) -> bool:
         """Return whether a Fetch at this offset is rejected. A new leader's high watermark may lag, and so proves nothing."""
@@ -161,7 +211,10 @@ class Examiner:
         ranges: Mapping[Partition, range],
         seconds: float | None,
     ) -> bool:
-        """Check that this service's unexamined events come from this database. Return whether all were read in time."""
+        """Check that this service's unexamined events come from this database, and that those sent before them are there.
+
+        Return whether all were read in time.
+        """
         began = time.monotonic()
         new_ranges = {
             partition: range(max(offsets.start, positions[partition].examined), offsets.stop)
@@ -170,14 +223,19 @@ class Examiner:
         if not any(new_ranges.values()):
             return True
         next_offsets: dict[Partition, int] = {}
+        predecessors = _Predecessors(standing)
         is_done = True
         with closing(self._read(new_ranges)) as log_records:
             while batch := list(islice(log_records, BATCH)):
                 self._check_sources(standing, [message for _, message in batch])
+                for partition, message in batch:
+                    predecessors.take(partition, message)
                 next_offsets |= {partition: int(message.offset() or 0) + 1 for partition, message in batch}
                 if seconds is not None and time.monotonic() - began > seconds:
                     is_done = False
                     break
+        for partition, sent in predecessors.unseen:
+            self._check_event(partition, sent, ranges[partition])
         for partition, offset in next_offsets.items():
             position_table.move(standing, partition, examined=offset)
         return is_done
@@ -213,6 +271,10 @@ class Examiner:
         with suppress(BadEvent):
             return parse_object(message.value()).get("source") == self._publisher.source
         return False
+
+
+def _as_sent(message: Message) -> Sent:
+    return Sent(int(message.offset() or 0) + 1, position_table.digest(message.value(), headers_of(message)))
 
 
 def _is_record_of(row: OutboxEvent, message: Message) -> bool:

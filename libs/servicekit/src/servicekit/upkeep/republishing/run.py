@@ -11,7 +11,7 @@ writes. A killed run needs no cleanup: a begin mark without an end mark is ignor
 import sqlite3
 import time
 from collections.abc import Callable, Container, Iterator, Sequence
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -26,11 +26,12 @@ from servicekit.consuming.positions import Partition
 from servicekit.consuming.records import open_record
 from servicekit.correlation import correlated, require_id
 from servicekit.db.sqlite_lock import write_lock
-from servicekit.envelope import BadEvent, NewerVersion, UnknownType, format_time
+from servicekit.envelope import BadEvent, NewerVersion, UnknownType, format_time, parse_object
 from servicekit.outbox import position_table
-from servicekit.outbox.faults import Fault
+from servicekit.outbox.faults import SHORT_LOG, Fault
 from servicekit.outbox.models import LogStanding, OutboxEvent
 from servicekit.outbox.publishing import now, outbox_row, unit_of_work
+from servicekit.outbox.repair_lease import LeaseLost, RepairLease
 from servicekit.outbox.sending.relay import make_producer
 from servicekit.outbox.waking import wake_relay
 from servicekit.runtime.project import bootstrap_servers, service_name
@@ -89,29 +90,73 @@ def republish(
     publisher = configured_publisher()
     if publisher is None:
         raise RepublishFailed(f"{service_name()} has no setting REPUBLISH")
+    with _examined(publisher) as (examiner, summary, lease):
+        standing = position_table.standing()  # the database row in which the examiner records a fault
+        is_only_copy = standing.fault == Fault.LOST_DATABASE and examiner.has_same_topic()
+        if (standing.fault and routine) or (is_only_copy and not accept_loss):
+            raise RepublishFailed(f"nothing was published: {position_table.describe(standing)}")
+        if standing.fault:
+            lease.seize()
+            return _Run(publisher, examiner, summary, progress, lease=lease).run(standing, None)
+        run = _Run(publisher, examiner, summary, progress, only=partitions if routine else None)
+        return run.run(standing, consumed if routine else None)
+
+
+def repair_short_log(publisher: Publisher, check: Callable[[], None]) -> Result | None:
+    """Republish if the log lacks events, and has none that the database lacks. Nothing is lost by that, so nobody is asked.
+
+    Returns None if that is not so, or if `RepairLease` allows no attempt now. `check` is called often, and may raise to abort the
+    repair. Raises RepublishFailed if it cannot finish.
+    """
+    with _examined(publisher) as (examiner, summary, lease):
+
+        def go_on() -> None:
+            check()
+            lease.renew_if_due()
+
+        if position_table.standing().fault not in SHORT_LOG or not lease.acquire():
+            return None
+        # Read the fault again under the lease, because another process may just have repaired it.
+        standing = position_table.standing()
+        if standing.fault not in SHORT_LOG or not examiner.is_only_short(go_on):
+            return None
+        return _Run(publisher, examiner, summary, lambda done, total: check(), lease=lease).run(standing, None)
+
+
+@contextmanager
+def _examined(publisher: Publisher) -> Iterator[tuple[Examiner, Summary, RepairLease]]:
+    """Examine the log, and yield what a run needs. The errors of the stores become RepublishFailed."""
     try:
-        with correlated(require_id()), closing(Examiner(publisher)) as examiner, closing(Summary(publisher.tables)) as summary:
+        with (
+            correlated(require_id()),
+            closing(Examiner(publisher)) as examiner,
+            closing(Summary(publisher.tables)) as summary,
+            closing(RepairLease()) as lease,
+        ):
             examiner.examine_with_retries()
-            standing = position_table.standing()  # the database row in which the examiner records a fault
-            is_only_copy = standing.fault == Fault.LOST_DATABASE and examiner.has_same_topic()
-            if (standing.fault and routine) or (is_only_copy and not accept_loss):
-                raise RepublishFailed(f"nothing was published: {position_table.describe(standing)}")
-            run = _Run(publisher, examiner, summary, progress, partitions if routine else None)
-            return run.run(standing, consumed if routine else None)
+            yield examiner, summary, lease
     except KafkaException as error:
         raise RepublishFailed(f"the brokers at {bootstrap_servers()}: {error.args[0].str()}") from error
     except sqlite3.Error as error:
         raise RepublishFailed(f"the summary of the log in the directory for temporary files (TMPDIR): {error}") from error
-    except (TopicMissing, NewerVersion, BadEvent, Error) as error:
+    except (TopicMissing, NewerVersion, BadEvent, LeaseLost, Error) as error:
         raise RepublishFailed(str(error)) from error
 
 
 class _Run:
     def __init__(
-        self, publisher: Publisher, examiner: Examiner, summary: Summary, progress: Progress, only: Container[Partition] | None
+        self,
+        publisher: Publisher,
+        examiner: Examiner,
+        summary: Summary,
+        progress: Progress,
+        *,
+        only: Container[Partition] | None = None,
+        lease: RepairLease | None = None,
     ) -> None:
         self._publisher, self._examiner, self._summary, self._progress = publisher, examiner, summary, progress
         self._only = only  # the partitions to republish, or None for all
+        self._lease = lease  # held if the run repairs a fault
         self._result = Result(publisher.source, now())
         self._producer = make_producer()
         self._done = self._total = 0
@@ -123,9 +168,11 @@ class _Run:
         self._result.run = now()
         self._result.fault = standing.fault
         self._result.begins = self._mark(marks.BEGAN)
-        if standing.fault:  # the offsets that the database has stored are unreliable, so reset them to the begin mark
-            standing = position_table.start_over(self._examiner.topic_ids, self._result.begins)
+        if self._lease is not None:  # the offsets that the database has stored are unreliable, so reset them to the begin mark
+            standing = self._start_over(self._lease)
         starts = self._read_log(consumed)  # fills `_summary` with the log's newest version of each row
+        if self._result.fault in SHORT_LOG:
+            self._resend()
         if consumed is None:
             for table in self._publisher.tables:
                 self._publish_table(table)
@@ -140,6 +187,14 @@ class _Run:
         self._progress(self._total, self._total)
         return self._result
 
+    def _start_over(self, lease: RepairLease) -> LogStanding:
+        with unit_of_work():
+            lease.renew()  # A run that was taken over must not reset the positions of its successor.
+            standing = position_table.start_over(self._examiner.topic_ids, self._result.begins)
+            if self._result.fault in SHORT_LOG and standing.fault not in (*SHORT_LOG, ""):
+                raise RepublishFailed(f"nothing was published: {position_table.describe(standing)}")
+        return standing
+
     def _mark(self, mark_type: str) -> dict[Partition, int]:
         fault_field = {"fault": self._result.fault} if self._result.fault else {}
         mark = marks.make(mark_type, self._publisher.source, now(), run=format_time(self._result.run), **fault_field)
@@ -151,6 +206,8 @@ class _Run:
         return table.models if self._only is None else ()
 
     def _advance(self, count: int) -> None:
+        if self._lease is not None:
+            self._lease.renew_if_due()
         self._done += count
         self._progress(min(self._done, self._total), self._total)
 
@@ -172,6 +229,24 @@ class _Run:
                         self._summary.take(open_record(message, self._summary), is_applied=is_applied)
                     self._advance(1)
         return {partition: offsets.start for partition, offsets in ranges.items()}
+
+    def _resend(self) -> None:
+        """Send the outbox's events of `resent_types` again. The tables follow, so each row's present state still comes last."""
+        sent = OutboxEvent.objects.filter(sent_at__isnull=False, topic__in=self._publisher.topics).order_by("id")
+        last_id, end_id = 0, sent.aggregate(last=Max("id"))["last"] or 0
+        while rows := list(sent.filter(id__gt=last_id, id__lte=end_id)[:BATCH_ROWS]):
+            last_id = rows[-1].id
+            copies = [
+                OutboxEvent(topic=row.topic, key=row.key, value=row.value)
+                for row in rows
+                if parse_object(bytes(row.value)).get("type") in self._publisher.resent_types
+            ]
+            if copies:
+                with unit_of_work():
+                    OutboxEvent.objects.bulk_create(copies)
+                wake_relay()
+                self._remove_when_sent([copy.id for copy in copies])
+            self._advance(0)
 
     def _publish_in_bulk(self, sender: bulk.BulkSender) -> None:
         for table in self._publisher.tables:

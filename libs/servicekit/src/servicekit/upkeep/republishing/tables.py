@@ -118,10 +118,15 @@ def set_versions(row: Model, **versions: int) -> None:
 
 @dataclass(frozen=True)
 class Publisher:
-    """A service: the source of its events, and its tables in the order in which they are published."""
+    """A service: the source of its events, and its tables in the order in which they are published.
+
+    `resent_types` are the events that the tables cannot restate, such as the deletion of a row that the log has lost too. After
+    a loss of the log, those that the outbox still has are sent again, with their ids.
+    """
 
     source: str
     tables: Sequence[Table]
+    resent_types: Container[str] = ()
 
     @property
     def topics(self) -> list[str]:

@@ -1,5 +1,7 @@
 """A worker component that detects when the Kafka log or the database has been lost, truncated or restored to an older state.
 
+It repairs a log that lacks events, by a republish. A database that lacks events is left to a person (ADR 0048).
+
 Such a fault is only a warning in /readyz: the worker stays ready, and writes go on. An INCOMPLETE mark (a special record) is also
 written to every partition, so that no consumer rebuilds its read model from that Kafka log. The `Examiner` does the comparison
 and records the fault in the database. The worker calls `run` in a thread, and `problem` and `warning` for each /readyz request.
@@ -15,11 +17,12 @@ from django.db import Error, close_old_connections
 
 from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing
-from servicekit.outbox import position_table
-from servicekit.outbox.faults import Fault
+from servicekit.outbox import position_table, repair_lease, tasks
+from servicekit.outbox.faults import SHORT_LOG, Fault
 from servicekit.outbox.sending.relay import make_producer
 from servicekit.runtime.outages import is_permanent, log_failure
 from servicekit.upkeep.republishing.examining import Examiner
+from servicekit.upkeep.republishing.run import RepublishFailed, repair_short_log
 from servicekit.upkeep.republishing.tables import Publisher, configured_publisher
 
 log = logging.getLogger(__name__)
@@ -29,10 +32,12 @@ INTERVAL_SECONDS = 5.0
 IDLE_INTERVAL_SECONDS = 30.0
 # The time limit of one examination, so that the worker can stop promptly.
 READING_SECONDS = 1.0
+# The pause after a repair has failed. With it, the attempts of a day outlast brokers that are unstable for some minutes.
+RETRY_SECONDS = 30.0
 
 
 class LogWatch:
-    """Compares the log with the database periodically, and reports a fault as a warning and with a mark in the log."""
+    """Compares the log with the database periodically, reports a fault as a warning and with a mark, and repairs a short log."""
 
     name = "log watch"
 
@@ -61,6 +66,8 @@ class LogWatch:
                         close_old_connections()
                         previous_ranges = examiner.ranges  # the offsets that each partition had
                         if self.check(examiner):  # an unfinished examination continues without a pause
+                            if self._warning is not None and self.repair(stop):
+                                break  # The next examination ends the warning at once, with new clients.
                             if examiner.ranges == previous_ranges and self._warning is None:
                                 examiner.close()
                             self._pause(stop, is_idle=self._warning is None)
@@ -75,6 +82,26 @@ class LogWatch:
         while not stop.wait(INTERVAL_SECONDS) and is_idle and not self._health_was_checked and time.monotonic() < until:
             pass
         self._health_was_checked = False
+
+    def repair(self, stop: threading.Event) -> bool:
+        """Republish if the recorded fault is a short log and no other process is repairing it. Return whether that was tried."""
+        if position_table.standing().fault not in SHORT_LOG or not repair_lease.is_available():
+            return False
+
+        def raise_if_stopped() -> None:
+            if stop.is_set():
+                raise RepublishFailed("the worker is stopping")
+
+        try:
+            result = repair_short_log(self._publisher, raise_if_stopped)
+        except RepublishFailed as error:
+            log.warning("the repair of the log has not ended, and will begin again: %s", error)
+            stop.wait(RETRY_SECONDS)
+            return True
+        if result is not None:
+            log.info("repaired the log (%s): republished %d events", result.fault, result.events)
+            tasks.renew_lost()  # Celery's queues are in the same cluster.
+        return True
 
     def check(self, examiner: Examiner) -> bool:
         """Examine the log, and return whether its end was reached. Raises the errors of `Examiner.examine`."""
