@@ -6,6 +6,7 @@ Its power cuts are in tests/hosts.
 import shutil
 from pathlib import Path
 
+import log_guard
 import pytest
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.state import require_running
@@ -53,6 +54,8 @@ def post_arrives(board: SmallClub) -> None:
 def test_damaged_log_file_is_reported_and_repaired_and_a_backup_restores_with_one_broker(tmp_path: Path) -> None:
     expect_lost_data()
     expect_damaged_log()
+    log_guard.expect("broker", r"resuming .* after an unclean shutdown")  # The start has it check every batch.
+    log_guard.expect("supervisor", r"this board was public and starts as a local one")
     with small_club(tmp_path / "data") as board:
         assert board.printed.count(NOTICE) == 1
         for _ in range(30):

@@ -4,6 +4,7 @@ The fixture `stores` has a real database and broker. `stores.fault()` is what th
 does. `stores.repaired()` has the faults of all republishes that have begun.
 """
 
+import threading
 import uuid
 from unittest.mock import Mock
 
@@ -131,10 +132,11 @@ def test_command_takes_a_running_repair_over(stores: Stores) -> None:
 def test_worker_gives_up_after_the_attempts_of_a_day(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     lose_a_post(stores)
     monkeypatch.setattr(repair_lease, "ATTEMPTS_MAX", 2)
-    monkeypatch.setattr(watch, "RETRY_SECONDS", 0)
     with monkeypatch.context() as failing:
         failing.setattr(run._Run, "run", Mock(side_effect=RepublishFailed("it fails")))
-        assert [stores.repair() for _ in range(3)] == [True, True, False]
+        worker = watch.LogWatch(PUBLISHER)
+        assert [worker.repair(threading.Event()) for _ in range(2)] == [True, False], "it pauses after a failure"
+        assert [stores.repair() for _ in range(2)] == [True, False], "a restarted worker has only the attempts that are left"
     assert str(position_table.describe(position_table.standing())).endswith("Run `board republish`")
     stores.republish()
     assert stores.fault() == ""

@@ -48,6 +48,7 @@ class LogWatch:
         # The (time of the fault, topic ids) for which this process last wrote the mark, so that it is written only once.
         self._marked: object = None
         self._health_was_checked = False
+        self._retry_at = 0.0
 
     def problem(self) -> str | None:
         """Return the permanent error that prevents the comparison. Another component, the outbox relay, reports outages."""
@@ -85,7 +86,8 @@ class LogWatch:
 
     def repair(self, stop: threading.Event) -> bool:
         """Republish if the recorded fault is a short log and no other process is repairing it. Return whether that was tried."""
-        if position_table.standing().fault not in SHORT_LOG or not repair_lease.is_available():
+        is_due = time.monotonic() >= self._retry_at and position_table.standing().fault in SHORT_LOG
+        if not (is_due and repair_lease.is_available()):
             return False
 
         def raise_if_stopped() -> None:
@@ -95,8 +97,9 @@ class LogWatch:
         try:
             result = repair_short_log(self._publisher, raise_if_stopped)
         except RepublishFailed as error:
-            log.warning("the repair of the log has not ended, and will begin again: %s", error)
-            stop.wait(RETRY_SECONDS)
+            log.warning("the repair of the log has not ended: %s", error)
+            # The examinations go on meanwhile, so the warning ends as soon as a command that took over has repaired the log.
+            self._retry_at = time.monotonic() + RETRY_SECONDS
             return True
         if result is not None:
             log.info("repaired the log (%s): republished %d events", result.fault, result.events)
