@@ -10,7 +10,7 @@ import pytest
 from board_cli.clients.groups import wait_for_groups
 from board_cli.services import GROUPS
 from expected_outages import expect_lost_data, expect_outage
-from log_faults import repairs, wait_for_repairs
+from log_faults import REPAIR_SECONDS, repairs, wait_for_repairs
 from running_board import AUTHOR, EmbeddedBoard, embedded_board, given_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
@@ -39,14 +39,13 @@ def put_back(copy: Path, directory: Path) -> None:
 
 
 def assert_repaired(board: EmbeddedBoard, new: str) -> None:
-    wait_for_repairs(board, PUBLISHERS, Counter())
-
     def shown() -> list[list[str]]:
         found = board.made("search", "GET", "search", q="walrus")["items"]
         listed = board.made("read-view", "GET", "articles")["items"]
         return [[item["article_id"] for item in found], [item["id"] for item in listed]]
 
-    wait_until(lambda: shown() == [[new], [new]], "only the new post in search and in the list")
+    wait_until(lambda: shown() == [[new], [new]], "only the new post in search and in the list", REPAIR_SECONDS)
+    wait_for_repairs(board, PUBLISHERS, Counter())
     assert board.must("verify").endswith("no difference\n")
     for person, kind in ((AUTHOR, "decision"), (READER, "comment")):
         assert [item["kind"] for item in board.made("notification", "GET", "notifications/all", by=person)["items"]] == [kind]
