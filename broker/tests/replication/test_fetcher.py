@@ -1,7 +1,6 @@
 """Tests of `ReplicaFetcher`, with which a follower fetches from one leader: fetch sessions, responses and back-off."""
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 import pytest

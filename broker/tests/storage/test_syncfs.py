@@ -7,6 +7,7 @@ import ctypes
 import errno
 import os
 import sys
+import threading
 from collections import Counter
 from queue import SimpleQueue
 from types import SimpleNamespace
@@ -25,6 +26,7 @@ class Machine:
     def __init__(self, directory, monkeypatch):
         self._directory, self._monkeypatch = directory, monkeypatch
         self.calls, self.failing = Counter(), set()
+        monkeypatch.setattr(syncfs, "TIMEOUT_S", 30)
         monkeypatch.setattr(syncfs, "VMSTAT", directory / "vmstat")
         monkeypatch.setattr(syncfs, "MOUNTS", directory / "mountinfo")
         libc = SimpleNamespace(syncfs=lambda _: self._call("syncfs"), sync_file_range=lambda *_: self._call("sync_file_range"))
@@ -54,22 +56,23 @@ class Machine:
         """Fsync `count` files in one iteration of the event loop, and return their responses."""
         callbacks, responses = SimpleQueue(), []
         storage = RealStorage(callbacks.put)
-        descriptors = len(os.listdir("/dev/fd"))
         for number in range(count):
             file = storage.open(str(self._directory / f"{number}.log"))
             storage.fsync_soon([file], responses.append, directories)
             file.close()
         while len(responses) < count:
             callbacks.get(timeout=30)()
-        assert (storage.fsyncs(Lane.PARTITIONS).waiting, len(os.listdir("/dev/fd"))) == (0, descriptors)
+        assert storage.fsyncs(Lane.PARTITIONS).waiting == 0
         storage.close()
         return responses
 
 
 @pytest.fixture
 def machine(tmp_path, monkeypatch):
+    descriptors = len(os.listdir("/dev/fd"))
     yield Machine(tmp_path, monkeypatch)
     syncfs._reports_errors.cache_clear()
+    assert len(os.listdir("/dev/fd")) <= descriptors
 
 
 @pytest.mark.parametrize("facts", [{}, {"kernel": "5.17.0"}, {"file_system": "xfs"}, {"dirty_mb": 4, "writeback_mb": 4}], ids=str)
@@ -115,3 +118,24 @@ def test_files_on_two_file_systems_are_fsynced(machine):
 def test_any_error_fails_all_files(machine, call):
     machine.failing.add(call)
     assert {(type(error), error.errno) for error in machine.flush()} == {(FsyncError, errno.EIO)}
+
+
+def test_a_syncfs_that_another_program_holds_up_is_abandoned_and_only_a_few_pile_up(machine, monkeypatch):
+    released, stalled = threading.Event(), SimpleQueue()
+
+    def stall(descriptor):
+        stalled.put(threading.current_thread())
+        released.wait(60)
+        return 0
+
+    monkeypatch.setattr(syncfs, "TIMEOUT_S", 0.001)
+    monkeypatch.setattr(syncfs._libc, "syncfs", stall)
+    for _ in range(12):
+        assert set(machine.flush()) == {None}
+    assert set(machine.calls) == {"fsync"}
+    machine.failing.add("fsync")
+    assert set(map(type, machine.flush())) == {FsyncError}
+    released.set()
+    for _ in range(8):
+        stalled.get(timeout=30).join()
+    assert stalled.empty()

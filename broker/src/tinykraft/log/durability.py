@@ -4,7 +4,7 @@ The log has at most one round of fsyncs in flight, and the next covers all calle
 `persisted_end_offset` says how far the records are fsynced. The recovery point is the offset below which recovery after a crash
 checks nothing, so it advances only when the records' indexes and leader epochs are fsynced too. A truncation lowers both.
 
-Only a few logs fsync at a time (`open_files`), so a thousand logs that have grown need neither a thousand file descriptors nor
+Only some logs fsync at a time (`open_files`), so a thousand logs that have grown need neither a thousand file descriptors nor
 one long job. This corresponds to Kafka's ``UnifiedLog.flush`` and the flushing in ``LogManager``. A cut is a truncation. A sealed
 segment is one that is no longer appended to. `aborted` refers to the index of a segment's aborted transactions. A file's name is
 durable only after its directory is fsynced.

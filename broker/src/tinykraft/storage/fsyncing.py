@@ -93,21 +93,25 @@ class FsyncLane:
         if system_calls.WINDOWS:  # There the event loop may block until a job has closed its files (`holds`).
             self._begin()
         elif len(self._collected) == 1:
-            with contextlib.suppress(RuntimeError):  # The loop is closed, so `close` begins the job.
+            with contextlib.suppress(RuntimeError):  # The loop is closed, so `close` runs the job.
                 self._call_soon(self._begin)
 
     def close(self, *, finish: bool) -> None:
-        self._begin()
+        self._collected = []
         self._worker.close(finish=finish)
+        if finish:  # The event loop has not begun these.
+            self._fsync_in_turn(list(self._unfinished))
 
     def _begin(self) -> None:
-        """Divide the collected jobs among the threads. If they would occupy all of them, one syncfs is faster."""
+        """Begin the collected jobs. If they would occupy all threads, one syncfs is faster."""
         jobs, self._collected = self._collected, []
-        if len(jobs) >= FSYNCS_AT_ONCE:
-            descriptors = [descriptor for job in jobs for descriptor, _ in job.descriptors]
-            if syncfs.is_safe(descriptors):
-                self._worker.take(partial(self._sync_together, jobs, descriptors), partial(self._report, jobs))
-                return
+        descriptors = [descriptor for job in jobs for descriptor, _ in job.descriptors]
+        if len(jobs) >= FSYNCS_AT_ONCE and syncfs.is_safe(descriptors):
+            self._worker.take(partial(self._sync_together, jobs, descriptors), partial(self._end_together, jobs))
+        else:
+            self._divide(jobs)
+
+    def _divide(self, jobs: list[_Job]) -> None:
         for first in range(min(len(jobs), FSYNCS_AT_ONCE)):
             share = jobs[first::FSYNCS_AT_ONCE]
             self._worker.take(partial(self._fsync_in_turn, share), partial(self._report, share))
@@ -124,17 +128,26 @@ class FsyncLane:
             self._release(job)
 
     def _sync_together(self, jobs: list[_Job], descriptors: list[int]) -> None:
+        """Raises `syncfs.Abandoned`, which leaves the jobs unfinished."""
         began_ns = time.monotonic_ns()
+        failure = None
         try:
             syncfs.sync(descriptors)
+            jobs[0].durations_ms.append(_elapsed_ms(began_ns))
+        except syncfs.Abandoned:
+            raise
         except OSError as error:
             first_path = next(path for job in jobs for _, path in job.descriptors)
-            raise _failure(error, descriptors, first_path) from error
+            failure = _failure(error, descriptors, first_path)
+        for job in jobs:
+            job.error = failure
+            self._release(job)
+
+    def _end_together(self, jobs: list[_Job], abandoned: OSError | None) -> None:
+        if abandoned is None:
+            self._report(jobs)
         else:
-            jobs[0].durations_ms.append(_elapsed_ms(began_ns))
-        finally:
-            for job in jobs:
-                self._release(job)
+            self._divide([job for job in jobs if job in self._unfinished])  # `close` may have finished them.
 
     def _release(self, job: _Job) -> None:
         try:
@@ -143,11 +156,11 @@ class FsyncLane:
             job.error = job.error or error.with_traceback(None)
         del self._unfinished[job]
 
-    def _report(self, jobs: list[_Job], shared_error: OSError | None) -> None:
+    def _report(self, jobs: list[_Job], _: OSError | None = None) -> None:
         for job in jobs:
             for duration_ms in job.durations_ms:  # Not on the workers, because a `Summary` allows only one writing thread.
                 self.times.observe(duration_ms)
-            job.done(shared_error or job.error)
+            job.done(job.error)
 
 
 def _elapsed_ms(began_ns: int) -> int:

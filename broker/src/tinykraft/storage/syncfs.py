@@ -1,22 +1,28 @@
 """Makes many small appends durable with one call of Linux's syncfs(2), where that is as safe as an fsync of each file.
 
-syncfs writes everything that is dirty on a file system, also the data of other programs. So it is used only while the whole
-machine has little to write. Only local file systems on recent kernels report its errors (docs/adr/0004).
+syncfs writes everything that is dirty on a file system, also the data of other programs. So it begins only while the whole
+machine has little to write, and is abandoned if a program that starts writing meanwhile holds it up. Only local file systems on
+recent kernels report its errors (docs/adr/0004).
 """
 
 import ctypes
 import os
 import re
 import sys
+import threading
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
+from queue import Empty, SimpleQueue
 
 # Earlier kernels ignore the error of the file system's own part of the call, such as a commit of its journal.
 KERNEL_MIN = (5, 17)
 FILE_SYSTEMS = frozenset({"ext4", "xfs"})
 # The most data, dirty or being written, that one call may have to wait for.
 UNWRITTEN_BYTES_MAX = 8 << 20
+TIMEOUT_S = 0.025
+# Limits the calls in progress, including abandoned ones.
+_calls = threading.BoundedSemaphore(8)
 # /proc/meminfo has the same figures, but in some containers it shows only their own.
 VMSTAT, MOUNTS = Path("/proc/vmstat"), Path("/proc/self/mountinfo")
 UNWRITTEN_PAGES = re.compile(rb"\nnr_(?:dirty|writeback) (\d+)")
@@ -25,6 +31,10 @@ SYNC_FILE_RANGE_WAIT_AFTER = 4
 if sys.platform == "linux":
     _libc = ctypes.CDLL(None, use_errno=True)
     _libc.sync_file_range.argtypes = [ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint]
+
+
+class Abandoned(OSError):
+    """syncfs took too long, or could not begin. Nothing has failed, but each file needs an fsync."""
 
 
 def is_safe(descriptors: Sequence[int]) -> bool:
@@ -54,14 +64,44 @@ def _unwritten_bytes() -> int:
 
 
 def sync(descriptors: Sequence[int]) -> None:
-    """Make these files and directories durable. Raises OSError, and then none of them counts as durable."""
-    _check(_libc.syncfs(descriptors[0]))
+    """Make these files and directories durable. Raises Abandoned, or another OSError if any of them may have lost data."""
+    _syncfs_with_timeout(descriptors[0])
     # syncfs leaves out an error that another caller saw before its descriptor was opened, so each file is asked for its own.
     for descriptor in descriptors:
         _check(_libc.sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_AFTER))
     # syncfs does nothing, and succeeds, once an error has made the file system read-only. And ext4 without a journal writes its
     # last metadata after it has flushed the drive's cache. One fsync covers both.
     os.fsync(descriptors[0])
+
+
+def _syncfs_with_timeout(descriptor: int) -> None:
+    """The call cannot be interrupted, so it gets a thread and a descriptor of its own."""
+    errors: SimpleQueue[OSError | None] = SimpleQueue()
+
+    def call() -> None:
+        try:
+            _check(_libc.syncfs(duplicate))
+            error = None
+        except OSError as failure:
+            error = failure
+        os.close(duplicate)
+        _calls.release()
+        errors.put(error)
+
+    try:
+        duplicate = os.dup(descriptor)
+    except OSError as error:
+        raise Abandoned from error
+    if not _calls.acquire(blocking=False):
+        os.close(duplicate)
+        raise Abandoned
+    threading.Thread(target=call, name="syncfs", daemon=True).start()
+    try:
+        outcome = errors.get(timeout=TIMEOUT_S)
+    except Empty:
+        raise Abandoned from None
+    if outcome is not None:
+        raise outcome
 
 
 def _check(result: int) -> None:
