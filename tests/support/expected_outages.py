@@ -96,7 +96,7 @@ def expect_repairs() -> None:
 
 def expect_lost_data() -> None:
     """The log, a database or Valkey is empty or older than the others."""
-    expect("*", r"Run `board republish`|then run `board republish`|has lost its database")
+    expect("*", r"(Run|then run) `\S*board republish|has lost its database")
     expect("*", r"worker is repairing it|the repair of the log has not ended")
     # A broker that has lost a running producer's last records refuses its next one. The relay then makes a new producer.
     expect("*", r"failed due to sequence desynchronization", traceback=True)
