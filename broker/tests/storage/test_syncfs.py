@@ -114,8 +114,14 @@ def test_files_on_two_file_systems_are_fsynced(machine):
     assert set(machine.calls) == {"fsync"}
 
 
-@pytest.mark.parametrize("call", ["syncfs", "sync_file_range", "fsync"])
-def test_any_error_fails_all_files(machine, call):
+def test_an_error_of_another_programs_file_fails_nothing(machine):
+    machine.failing.add("syncfs")
+    assert set(machine.flush()) == {None}
+    assert set(machine.calls) == {"syncfs", "fsync"}
+
+
+@pytest.mark.parametrize("call", ["sync_file_range", "fsync"])
+def test_an_error_of_one_file_fails_all_files(machine, call):
     machine.failing.add(call)
     assert {(type(error), error.errno) for error in machine.flush()} == {(FsyncError, errno.EIO)}
 

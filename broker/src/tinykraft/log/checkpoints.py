@@ -59,7 +59,7 @@ class CheckpointWriter:
         self._wanted: dict[str, bool] = {}
         self._next: dict[str, bytes] = {}
         self._stored: dict[str, bytes] = {}  # By path: the content of the last write, if that has succeeded.
-        self._listeners: dict[str, list[Callable[[bool], None]]] = {}
+        self._listeners: dict[str, list[Callable[[bool], None]]] = {}  # By path: who waits for the next content.
         self.in_use: set[str] = set()  # The paths whose last background write was refused because the file is held.
 
     def has_stored(self, path: str, data: bytes) -> bool:
@@ -87,27 +87,30 @@ class CheckpointWriter:
         self._wanted[path] = True
         self.in_use.discard(path)
         temporary, data = f"{path}.soon{TEMPORARY}", self._next.pop(path)
+        listeners = self._listeners.pop(path, [])
         replace_soon(
             self._storage,
             path,
             data,
-            lambda error: self._done(path, data, error),
+            lambda error: self._done(path, data, error, listeners),
             temporary=temporary,
             is_wanted=lambda: self._wanted[path],
         )
 
-    def _done(self, path: str, data: bytes, error: OSError | None) -> None:
+    def _done(self, path: str, data: bytes, error: OSError | None, listeners: list[Callable[[bool], None]]) -> None:
         was_wanted = self._wanted.pop(path)
         if error is not None:
             self._stored.pop(path, None)
             self._fail(path, error)
         elif was_wanted:
             self._stored[path] = data
+        is_durable = path in self._stored
         if path in self._next:
             self._begin(path)
         else:
-            for done in self._listeners.pop(path, ()):
-                done(path in self._stored)
+            listeners += self._listeners.pop(path, [])  # `write_now` has superseded their content.
+        for done in listeners:
+            done(is_durable)
 
     def _fail(self, path: str, error: OSError) -> None:
         if isinstance(error, InUseError):

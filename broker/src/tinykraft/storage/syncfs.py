@@ -34,7 +34,7 @@ if sys.platform == "linux":
 
 
 class Abandoned(OSError):
-    """syncfs took too long, or could not begin. Nothing has failed, but each file needs an fsync."""
+    """syncfs took too long, or reported an error that may be another program's. Each file needs an fsync of its own."""
 
 
 def is_safe(descriptors: Sequence[int]) -> bool:
@@ -65,45 +65,36 @@ def _unwritten_bytes() -> int:
 
 def sync(descriptors: Sequence[int]) -> None:
     """Make these files and directories durable. Raises Abandoned, or another OSError if any of them may have lost data."""
-    _syncfs_with_timeout(descriptors[0])
+    if not _syncfs_in_time(descriptors[0]):
+        raise Abandoned
     # syncfs leaves out an error that another caller saw before its descriptor was opened, so each file is asked for its own.
     for descriptor in descriptors:
-        _check(_libc.sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_AFTER))
+        if _libc.sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_AFTER) != 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     # syncfs does nothing, and succeeds, once an error has made the file system read-only. And ext4 without a journal writes its
     # last metadata after it has flushed the drive's cache. One fsync covers both.
     os.fsync(descriptors[0])
 
 
-def _syncfs_with_timeout(descriptor: int) -> None:
-    """The call cannot be interrupted, so it gets a thread and a descriptor of its own."""
-    errors: SimpleQueue[OSError | None] = SimpleQueue()
+def _syncfs_in_time(descriptor: int) -> bool:
+    """Return whether syncfs succeeds in time. It cannot be interrupted, so it gets a thread and a descriptor of its own."""
+    results: SimpleQueue[int] = SimpleQueue()
 
     def call() -> None:
-        try:
-            _check(_libc.syncfs(duplicate))
-            error = None
-        except OSError as failure:
-            error = failure
+        result = _libc.syncfs(duplicate)
         os.close(duplicate)
         _calls.release()
-        errors.put(error)
+        results.put(result)
 
     try:
         duplicate = os.dup(descriptor)
-    except OSError as error:
-        raise Abandoned from error
+    except OSError:
+        return False
     if not _calls.acquire(blocking=False):
         os.close(duplicate)
-        raise Abandoned
+        return False
     threading.Thread(target=call, name="syncfs", daemon=True).start()
     try:
-        outcome = errors.get(timeout=TIMEOUT_S)
+        return results.get(timeout=TIMEOUT_S) == 0
     except Empty:
-        raise Abandoned from None
-    if outcome is not None:
-        raise outcome
-
-
-def _check(result: int) -> None:
-    if result != 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        return False
