@@ -97,10 +97,10 @@ def test_restored_board_goes_by_the_mode_of_its_backup(start, tmp_path: Path, mo
 
 
 @pytest.mark.parametrize("membership", [Membership.initial(1), Membership(1, (1, 2, 3), (1, 2, 3)), Membership.initial(3)])
-def test_brokers_keep_their_default_of_fsync(tmp_path: Path, membership: Membership) -> None:
+def test_brokers_are_told_to_fsync_because_apache_kafka_may_replace_them(tmp_path: Path, membership: Membership) -> None:
     membership.save(tmp_path)
     brokers = [spec for spec in Layout(tmp_path, brokers=membership.initial_count).processes() if spec.metrics_url]
-    assert ["log.flush" in " ".join(spec.command) for spec in brokers] == [False] * len(membership.brokers)
+    assert ["log.flush.interval.messages=1" in spec.command for spec in brokers] == [True] * len(membership.brokers)
 
 
 @pytest.mark.parametrize(("brokers", "low_memory", "is_forced"), [(1, True, True), (1, False, False), (3, True, False)])

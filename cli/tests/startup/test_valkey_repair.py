@@ -74,3 +74,13 @@ def test_a_check_that_fails_is_reported_and_changes_nothing(tmp_path: Path) -> N
 
 def test_the_chart_has_the_script_of_compose() -> None:
     assert (ROOT / "deploy/helm/board/files" / SCRIPT.name).read_text() == SCRIPT.read_text()
+
+
+def test_a_server_that_is_a_wrapper_script_does_not_prevent_the_repair(tmp_path: Path) -> None:
+    wrapper, file = tmp_path / "valkey-server", tmp_path / "appendonlydir/appendonly.aof.1.incr.aof"
+    wrapper.write_text(f'#!/bin/sh\nexec {valkey_server()} "$@"\n')
+    wrapper.chmod(0o755)
+    file.parent.mkdir()
+    file.write_bytes(A + ZEROS)
+    valkey_repair.repair(tmp_path, str(wrapper))
+    assert file.read_bytes() == A

@@ -39,6 +39,8 @@ def broker_settings(config: BoardConfig, broker_id: int) -> dict[str, str]:
         "share.coordinator.state.topic.num.partitions": str(SHARE_STATE_PARTITIONS),
         # Apache Kafka removes deleted segments only at this check, and `./board purge` waits for that.
         "log.retention.check.interval.ms": "10000",
+        # This is our broker's default, but Apache Kafka gets the same settings when it takes a broker's place.
+        "log.flush.interval.messages": "1",
     }
     if len(membership.controllers) >= BROKERS:
         replicas = str(BROKERS)

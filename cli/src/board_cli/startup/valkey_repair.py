@@ -8,6 +8,7 @@ import subprocess
 from pathlib import Path
 
 from board_cli.errors import CliError
+from board_cli.installation import valkey_server
 from board_cli.startup.steps import STEP_TIMEOUT_SECONDS
 
 
@@ -25,9 +26,15 @@ def repair(directory: Path, server: str) -> None:
 
 
 def _cut_at_damage(path: Path, server: str) -> None:
+    # A script that wraps the server would not pass the tool's name on. Any version can check a file of plain commands.
+    with open(server, "rb") as program:
+        is_script = program.read(2) == b"#!"
+    executable = valkey_server() if is_script else server
     # The server acts as this tool when it is started under the tool's name. The tool asks before it cuts.
     command = ["valkey-check-aof", "--fix", str(path)]
     try:
-        subprocess.run(command, executable=server, input=b"y\n", capture_output=True, check=True, timeout=STEP_TIMEOUT_SECONDS)
-    except subprocess.SubprocessError as error:
-        raise CliError(f"Valkey's file cannot be checked: {error}") from error
+        subprocess.run(
+            command, executable=executable, input=b"y\n", capture_output=True, check=True, timeout=STEP_TIMEOUT_SECONDS
+        )
+    except (subprocess.CalledProcessError, subprocess.TimeoutExpired) as error:
+        raise CliError(f"Valkey's file cannot be checked: {error} {(error.stdout or b'').decode(errors='replace')}") from error
