@@ -68,6 +68,30 @@ def test_event_topics_are_fsynced_on_a_cluster_that_does_not_unless_it_refuses_t
 
 
 @pytest.mark.ci
+def test_existing_topics_with_kafkas_default_are_fsynced_as_soon_as_the_cluster_allows_it() -> None:
+    never, letters = str(2**63 - 1), f"{TOPICS[0]}.{GROUPS[0]}.dlt"
+    chosen = {TOPICS[1]: "100", TOPICS[2]: never}
+    settings = {TOPICS[0]: {}, letters: {}} | {name: {"flush.messages": value} for name, value in chosen.items()}
+    warnings: list[str] = []
+    with BrokerProcess() as broker, broker.faults() as faults:
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        topics = [NewTopic(name, 3, config=prepare.RETENTION_SETTINGS | more) for name, more in settings.items()]
+        for future in admin.create_topics(topics).values():
+            future.result(30)
+
+        def start() -> dict[str, str]:
+            prepare.create_topics(broker.bootstrap_servers, go_on, warnings.append)
+            configs = admin.describe_configs([ConfigResource(ResourceType.TOPIC, name) for name in settings])
+            return {resource.name: future.result()["flush.messages"].value for resource, future in configs.items()}
+
+        faults.fail("IncrementalAlterConfigs", "TOPIC_AUTHORIZATION_FAILED", times=1)
+        assert start() == dict.fromkeys(settings, never) | chosen
+        assert start() == dict.fromkeys(settings, "1") | chosen
+    (warning,) = warnings
+    assert "flush.messages=1" in warning and f"{TOPICS[0]}, {letters}" in warning
+
+
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("name", "value"), [("retention.ms", "604800000"), ("retention.bytes", "1000000"), ("cleanup.policy", "compact")]
 )

@@ -7,10 +7,21 @@ them, each service has a "classic queue" instead, which is a plain topic.
 
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, wait
+from contextlib import suppress
 from typing import TypeVar
 
 from confluent_kafka import ElectionType, KafkaError, KafkaException, TopicCollection
-from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic, ResourceType, TopicDescription
+from confluent_kafka.admin import (
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    ConfigSource,
+    NewPartitions,
+    NewTopic,
+    ResourceType,
+    TopicDescription,
+)
 
 from board_cli.deployment import broker_count, kafka_clients
 from board_cli.deployment.layout import Layout
@@ -29,6 +40,7 @@ REPLICAS = 3
 RETENTION_SETTINGS = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 # Apache Kafka acknowledges a record before its fsync, unless the topic has this. A hosted cluster may refuse it.
 FSYNC_SETTINGS = {"flush.messages": "1"}
+_FSYNC_NEVER = str(2**63 - 1)  # Apache Kafka's default.
 # Settings of the classic queues for periodic jobs. A job that has waited for more than a day is obsolete.
 JOBS_RETENTION_MS = 24 * 3600 * 1000
 CREATE_TIMEOUT_SECONDS = 15
@@ -78,6 +90,10 @@ def create_topics(
                 continue
             history = [partitions.HISTORY_TOPIC] if count > PARTITIONS else []
             _check_retention(admin, bootstrap_servers, [*TOPICS, *history], check, warn)
+            created = {topic.topic for topic in missing}
+            _turn_on_fsync(
+                admin, [name for name in (*TOPICS, *dead_letter_topics(), *history) if name not in created], check, warn
+            )
             break
         except KafkaException as error:
             why = error.args[0].str()
@@ -248,6 +264,29 @@ def _check_retention(
                     f"but the board's pages are built from all of them. Fix it with\n    kafka-configs.sh --bootstrap-server "
                     f"{bootstrap_servers} --alter --entity-type topics --entity-name {resource.name} --add-config {name}={value}"
                 )
+
+
+def _turn_on_fsync(admin: AdminClient, topics: Sequence[str], check: Check, warn: Callable[[str], None]) -> None:
+    """Give FSYNC_SETTINGS to the topics that have Apache Kafka's default, or warn. A topic's own value is somebody's choice."""
+    resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in topics]
+    settings = [ConfigEntry(*setting, incremental_operation=AlterConfigOpType.SET) for setting in FSYNC_SETTINGS.items()]
+    futures = admin.describe_configs(resources, request_timeout=REQUEST_TIMEOUT_SECONDS) if resources else {}
+    changes = []
+    for resource, future in futures.items():
+        with suppress(KafkaException):  # The right to read settings is optional, and `_check_retention` has warned of its lack.
+            entry = _wait(future, check).get("flush.messages")
+            if entry and entry.value == _FSYNC_NEVER and ConfigSource(entry.source) != ConfigSource.DYNAMIC_TOPIC_CONFIG:
+                changes.append(ConfigResource(ResourceType.TOPIC, resource.name, incremental_configs=settings))
+    futures = admin.incremental_alter_configs(changes, request_timeout=REQUEST_TIMEOUT_SECONDS) if changes else {}
+    refused, why = [], ""
+    for resource, future in futures.items():
+        try:
+            _wait(future, check)
+        except KafkaException as error:
+            refused.append(resource.name)
+            why = error.args[0].str()
+    if refused:
+        warn(f"warning: a power cut may lose events, because {', '.join(refused)} could not get flush.messages=1: {why}")
 
 
 def check_cluster(layout: Layout) -> None:
