@@ -66,6 +66,8 @@ def test_dead_letter_can_be_replayed_once_its_document_is_repaired(
         for _ in range(2):
             response = staff.post("/v1/replays", address, "application/json")
             assert (response.status_code, response.json()) == (200, {"type": "article.liked", "subject": "100"})
+        # A letter with another timestamp is about a record that had this offset before the log went back.
+        assert staff.post("/v1/replays", address | {"timestamp_ms": 77}, "application/json").status_code == 404
         # The newer like has been counted, and stays as it is.
         assert store.documents("article", ["100"])[0]["likes"] == {"version": 2, "count": 2}
         assert taken(store) == 3

@@ -16,6 +16,8 @@ from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.replaying import NoRecord, StillFails, replay
 from servicekit.envelope import Envelope, encode
+from servicekit.inbox.handling import Inbox
+from servicekit.inbox.letters import Letter, Letters
 from waiting import wait_until
 
 
@@ -73,6 +75,22 @@ def test_replay_of_a_missing_offset_raises_no_record(kafka, topic, diary, offset
     kafka.send_raw(topic, b"no event", partition=1)
     with pytest.raises(NoRecord, match=f"{topic}-1"):
         replay(kafka.bootstrap_servers, diary, topic, 1, offset)
+
+
+def test_letter_is_not_replayed_as_another_record_that_has_its_offset_now(kafka, name, topic) -> None:
+    kafka.send_raw(topic, b"no event", partition=1)
+    timestamp_ms = replaying.read_record(kafka.bootstrap_servers, topic, 1, 0).timestamp()[1]
+
+    def replay_letter(original_ms: int) -> None:
+        """The letter has no copy of its event, so the inbox reads that from the log."""
+        copy = Message(topic="letters", partition=0, offset=0, headers=[("dlt.timestamp", b"%d" % original_ms)])
+        letter = Letter(copy, topic, 1, 0, "", "", has_value=False)
+        Letters(kafka.bootstrap_servers, name, Inbox({})).replay(letter)
+
+    with pytest.raises(NoRecord, match="another record"):
+        replay_letter(timestamp_ms - 1)
+    with pytest.raises(StillFails, match="it is not JSON"):
+        replay_letter(timestamp_ms)
 
 
 def test_replay_from_a_missing_partition_raises_no_record(kafka, topic, diary) -> None:

@@ -93,7 +93,7 @@ def test_a_replay_reads_a_large_event_from_its_topic_and_leaves_the_position(
     kafka: Kafka, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     originals = {("orders", 0, 4): letter(4, {}, value=encode(replace(EVENT, id="large")))}
-    monkeypatch.setattr(letters.replaying, "read_record", lambda servers, *place: originals[place])
+    monkeypatch.setattr(letters.replaying, "read_record", lambda servers, *place, timestamp_ms: originals[place])
     assert kafka.command("--replay", "all") == ["orders:2:17: replayed", "orders:0:4: replayed", "replayed dead letters: 2"]
     assert [(event.id, event.topic) for event in kafka.handled] == [(EVENT.id, "orders"), ("large", "orders")]
     assert (ConsumedPosition.objects.get().next, ClosedLetter.objects.count()) == (20, 2)

@@ -26,8 +26,8 @@ import pytest
 from board_services import BoardServices
 from board_web.console import brokers, dead_letters, journey_pages, snapshots
 from board_web.console.models import Decision
-from confluent_kafka import TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
 from django.http import HttpRequest
 from event_histories import History
 from page_visitor import Visitor
@@ -459,6 +459,54 @@ def test_decisions_do_not_apply_to_dead_letters_of_a_recreated_topic(
         partitions={key: replace(partition, topic_id=f"new {partition.topic}") for key, partition in partitions.items()}
     )
     assert letter in staff.get("/console/dead-letters").html
+
+
+@pytest.mark.ci
+def test_decisions_do_not_apply_to_later_dead_letters_at_their_offsets(log: Any, join: Callable[..., Visitor]) -> None:
+    """The log has gone back, so decisions from before exist for the last three letters. The first one has survived."""
+    staff, topic = join("cheolsu", is_staff=True), "article-topic.read-view.dlt"
+    new_offsets = [log.write(topic, b"{}", "100") for _ in range(4)]
+    urls = [f"/console/dead-letters/{topic}/0/{offset}" for offset in new_offsets]
+    cluster = snapshots.shown(HttpRequest()).cluster
+    others = dead_letters.counts(cluster)["read-view"] - len(urls)
+
+    def expect_open(*expected: str) -> None:
+        html = staff.get("/console/dead-letters").html
+        assert tuple(url for url in urls if url in html) == expected
+        assert dead_letters.counts(cluster).get("read-view", 0) == others + len(expected)
+
+    for url in urls:
+        staff.post(url, "/console/dead-letters", action="drop")
+    expect_open()
+    Decision.objects.filter(offset__in=new_offsets[1:]).update(at=datetime.now(UTC) - timedelta(hours=1))
+    expect_open(*urls[1:])
+    assert dead_letters.decision_of(dead_letters.find(cluster, (topic, 0, new_offsets[1]))) is None
+    staff.post(urls[2], "/console/dead-letters", action="drop")
+    expect_open(urls[1], urls[3])
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("at_ms", [4_000_000_000_000, 2**62])
+def test_dead_letter_from_a_clock_that_is_ahead_can_be_dropped(log: Any, join: Callable[..., Visitor], at_ms: int) -> None:
+    staff, topic = join("cheolsu", is_staff=True), f"ahead{at_ms}.read-view.dlt"
+    admin = AdminClient({"bootstrap.servers": log.bootstrap_servers})
+    admin.create_topics([NewTopic(topic, 1, config={"message.timestamp.after.max.ms": str(2**63 - 1)})])[topic].result(30)
+    producer = Producer({"bootstrap.servers": log.bootstrap_servers})
+    producer.produce(topic, b"{}", timestamp=at_ms)
+    assert producer.flush(30) == 0
+    url = f"/console/dead-letters/{topic}/0/0"
+    assert url in staff.get("/console/dead-letters").html
+    staff.post(url, "/console/dead-letters", action="drop")
+    assert url not in staff.get("/console/dead-letters").html
+    admin.delete_topics([topic])[topic].result(30)
+
+
+@pytest.mark.ci
+def test_replay_names_the_timestamp_of_the_original(log: Any, join: Callable[..., Visitor], services: BoardServices) -> None:
+    topic, headers = "article-topic.read-view.dlt", {"dlt.partition": "0", "dlt.offset": "12", "dlt.timestamp": "77"}
+    url = f"/console/dead-letters/{topic}/0/{log.write(topic, b'{}', '100', **headers)}"
+    join("cheolsu", is_staff=True).post(url, "/console/dead-letters", action="replay")
+    assert services.replayed == [("read-view", {"topic": "article-topic", "partition": 0, "offset": 12, "timestamp_ms": 77})]
 
 
 @pytest.mark.ci

@@ -175,8 +175,8 @@ def test_the_trace_follows_a_dead_letter(staff: Visitor, log: Any, services: Boa
     offset = log.write("article-topic", History(article["id"]).create())
     log.commit("read-view", "article-topic", offset + 1)
 
-    def fail(failed_offset: int) -> str:
-        headers = {"dlt.partition": "0", "dlt.offset": str(failed_offset)}
+    def fail(failed_offset: int, **more: str) -> str:
+        headers = {"dlt.partition": "0", "dlt.offset": str(failed_offset), **more}
         return f"{LETTERS}/0/{log.write(LETTERS, b'{}', article['id'], **headers)}"
 
     def expect(text: str, link: str = "") -> None:
@@ -185,6 +185,7 @@ def test_the_trace_follows_a_dead_letter(staff: Visitor, log: Any, services: Boa
             assert f"Group read-view {text}" in page.text and link in page.html
 
     fail(offset + 1)
+    fail(offset, **{"dlt.timestamp": "77"})  # Another record had this offset before the log went back.
     expect("Consumed")
     with pytest.MonkeyPatch.context() as patch:
         take_leader(patch, (LETTERS, 0))

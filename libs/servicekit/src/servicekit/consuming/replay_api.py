@@ -27,6 +27,7 @@ class ReplayInput(serializers.Serializer[Any]):
     topic = StringField("[a-zA-Z0-9._-]+", max_length=TOPIC_MAX)
     partition = serializers.IntegerField(min_value=0, max_value=PARTITION_MAX)
     offset = serializers.IntegerField(min_value=0, max_value=OFFSET_MAX)
+    timestamp_ms = serializers.IntegerField(required=False, help_text="If given, a record with another timestamp is not found.")
 
 
 class ReplayOutput(serializers.Serializer[Any]):

@@ -28,12 +28,14 @@ class StillFails(Exception):
     """The record cannot be read, or its effect failed again; it has changed nothing."""
 
 
-def replay(bootstrap_servers: str, projection: Projection, topic: str, partition: int, offset: int) -> Envelope:
-    """Read the record at this offset, apply it to the projection, and return its event.
+def replay(
+    bootstrap_servers: str, projection: Projection, topic: str, partition: int, offset: int, *, timestamp_ms: int | None = None
+) -> Envelope:
+    """Read the record as `read_record` does, apply it to the projection, and return its event.
 
     Raises NoRecord if it is gone, StillFails if it is unreadable or fails again, and DependencyDown in an outage.
     """
-    envelope = open_again(read_record(bootstrap_servers, topic, partition, offset), projection)
+    envelope = open_again(read_record(bootstrap_servers, topic, partition, offset, timestamp_ms=timestamp_ms), projection)
     apply_again(projection, Step(topic, partition, offset, offset + 1, is_repeated=True), envelope)
     return envelope
 
@@ -64,8 +66,11 @@ def apply_again(projection: Projection, step: Step, envelope: Envelope) -> None:
     log.info("replayed %s-%d at offset %d", step.topic, step.partition, step.expected)
 
 
-def read_record(bootstrap_servers: str, topic: str, partition: int, offset: int) -> Message:
-    """Return the record at this offset. Raises NoRecord if there is none, and DependencyDown if Kafka does not respond."""
+def read_record(bootstrap_servers: str, topic: str, partition: int, offset: int, *, timestamp_ms: int | None = None) -> Message:
+    """Return the record at this offset. Raises NoRecord if there is none, and DependencyDown if Kafka does not respond.
+
+    With `timestamp_ms`, the record must have that timestamp, because a log that went back gives its offsets to other records.
+    """
     address = f"{topic}-{partition}"
     consumer = reader(bootstrap_servers, "replay", tells_end=True)
     try:
@@ -84,4 +89,6 @@ def read_record(bootstrap_servers: str, topic: str, partition: int, offset: int)
         raise DependencyDown(f"{address} cannot be read: {problem or 'no answer in time'}")
     if problem is not None or message.offset() != offset:
         raise NoRecord(f"{address} has no record at offset {offset}")
+    if timestamp_ms not in (None, message.timestamp()[1]):
+        raise NoRecord(f"{address} has lost the record at offset {offset}, and has another record there now")
     return message

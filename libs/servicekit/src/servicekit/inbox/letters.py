@@ -44,11 +44,16 @@ class Letter:
         return f"{self.topic}:{self.partition}:{self.offset}"
 
     @property
+    def timestamp_ms(self) -> int | None:
+        """The timestamp of the original record. Letters of earlier releases have none."""
+        text = Record.of(self.message).header("dlt.timestamp") or ""
+        return int(text) if re.fullmatch("-?[0-9]{1,19}", text) else None
+
+    @property
     def original(self) -> Record:
         """The copied record with its own place and timestamp, from which a decoder may derive the event's id."""
         copy = Record.of(self.message)
-        timestamp = copy.header("dlt.timestamp") or ""  # Letters of earlier releases have none.
-        timestamp_ms = int(timestamp) if re.fullmatch("-?[0-9]{1,19}", timestamp) else copy.timestamp_ms
+        timestamp_ms = copy.timestamp_ms if self.timestamp_ms is None else self.timestamp_ms
         return replace(copy, topic=self.topic, partition=self.partition, offset=self.offset, timestamp_ms=timestamp_ms)
 
     @property
@@ -123,7 +128,8 @@ class Letters:
         """
         record = letter.original
         if not letter.has_value:
-            record = Record.of(replaying.read_record(self._bootstrap_servers, letter.topic, letter.partition, letter.offset))
+            place = letter.topic, letter.partition, letter.offset
+            record = Record.of(replaying.read_record(self._bootstrap_servers, *place, timestamp_ms=letter.timestamp_ms))
         envelope = replaying.open_again(record, self._inbox)
         if not self._inbox.subscriptions_of(envelope, letter.topic):
             raise replaying.StillFails(f"no handler takes {envelope.type} from {letter.topic} any more")

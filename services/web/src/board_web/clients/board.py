@@ -180,9 +180,11 @@ def outbox(service_url: str, key: int | None = None) -> Outbox:
     return state
 
 
-def replay(service_url: str, user: User, *, topic: str, partition: int, offset: int) -> None:
+def replay(service_url: str, user: User, *, topic: str, partition: int, offset: int, timestamp_ms: int | None) -> None:
     """Ask a service to process a Kafka record again. Only staff may. Raises Refused with 409 if it fails again."""
     body = {"topic": topic, "partition": partition, "offset": offset}
+    if timestamp_ms is not None:
+        body["timestamp_ms"] = timestamp_ms
     ask("POST", f"{service_url}/v1/replays", user=user, body=body)
 
 

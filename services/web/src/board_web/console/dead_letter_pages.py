@@ -59,15 +59,16 @@ def _entry(request: HttpRequest, letter: dead_letters.DeadLetter) -> contents.En
 @changed_by_staff
 def decide(request: HttpRequest, user: User, topic: str, partition: int, offset: int) -> HttpResponse:
     """Replay or drop a dead letter, as the form's `action` says."""
-    letter = dead_letters.find(snapshots.shown(request).cluster, (topic, partition, offset))
+    cluster = snapshots.shown(request).cluster
+    letter = dead_letters.find(cluster, (topic, partition, offset))
     if letter is None:
         raise Http404
     action = request.POST.get("action")
     if action == Decision.Action.DROP:
-        dead_letters.drop(letter, user)
+        dead_letters.drop(cluster, letter, user)
     elif action == Decision.Action.REPLAY and letter.can_be_replayed:
         try:
-            dead_letters.replay(letter, user)
+            dead_letters.replay(cluster, letter, user)
         except Refused as error:
             return _page(request, letter, error.problem.get("title", ""), error.status)
         except Unavailable:

@@ -3,12 +3,18 @@
 A dead letter is a record that a consumer group could not process, copied to `<topic>.<group>.dlt`
 (`servicekit.consuming.dead_letters`). It is open until a `Decision` row exists for it. A replay asks only that group's service to
 process the original record again (ADR 0034). A `Cluster` is the polled state of Kafka, and an `Excerpt` some fetched records.
+
+A log that went back gives its offsets to new letters. A decision that is older than the letter at its offset is therefore stale,
+and closes nothing. A new decision deletes the stale ones below it, so in each partition the stale ones come after all others.
 """
 
 import logging
+import re
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import partial
 
 from django.conf import settings
 from servicekit.rest.problems import Unavailable
@@ -29,6 +35,7 @@ LETTERS_MAX, PARTITIONS_MAX = 25, 30
 Address = tuple[str, int, int]  # Topic, partition and offset.
 # The reason begins with this if the event was decoded and its handler failed (`servicekit.consuming.failures`).
 EFFECT_FAILED = "the effect failed"
+_TIME_MAX_MS = 200_000_000_000_000  # A producer can set any timestamp, and `datetime` ends with the year 9999.
 
 
 @dataclass(frozen=True)
@@ -44,6 +51,7 @@ class DeadLetter:
     at_ms: int
     reason: str
     record: Record | None = None
+    origin_ms: int | None = None  # The timestamp of the original record, if the letter has it.
 
     @property
     def handler_failed(self) -> bool:
@@ -97,24 +105,45 @@ def _open_partitions(cluster: Cluster) -> list[_PartitionDeadLetters]:
         start, end = partition.log_start, partition.log_end
         if partition.topic.endswith(SUFFIX) and start is not None and end is not None and end > start:
             logs[partition.topic_id, partition.index] = partition, range(start, end)
-    decided_offsets = defaultdict[tuple[str, int], set[int]](set)
+    times = defaultdict[tuple[str, int], dict[int, datetime]](dict)  # For the same keys: offset -> the time of its decision.
     if logs:
         decisions = Decision.objects.filter(topic_id__in={topic_id for topic_id, _ in logs})
-        for topic_id, index, offset in decisions.values_list("topic_id", "partition", "offset"):
+        for topic_id, index, offset, at in decisions.values_list("topic_id", "partition", "offset", "at"):
             if (topic_id, index) in logs and offset in logs[topic_id, index][1]:  # Ignore deleted records.
-                decided_offsets[topic_id, index].add(offset)
+                times[topic_id, index][offset] = at
+    questions = [(_leader(logs[key][0]), partial(_stale, logs[key][0], times[key])) for key in times]
+    stale = dict(zip(times, ask_each(cluster, questions), strict=True))
     backlogs = [
-        _PartitionDeadLetters(partition, offsets, frozenset(decided_offsets[key])) for key, (partition, offsets) in logs.items()
+        _PartitionDeadLetters(partition, offsets, frozenset(times[key]).difference(stale.get(key) or ()))
+        for key, (partition, offsets) in logs.items()
     ]
     return [backlog for backlog in backlogs if len(backlog.decided) < len(backlog.offsets)]
+
+
+def _leader(partition: Partition) -> int:
+    """No broker has the id -1, so a partition without a leader gets the response None from `ask_each`."""
+    return -1 if partition.leader is None else partition.leader
+
+
+async def _stale(partition: Partition, times: Mapping[int, datetime], connection: Connection) -> list[int]:
+    """Return the offsets of the stale decisions, given the time of each offset's decision. This usually reads one letter."""
+    stale = []
+    for offset in sorted(times, reverse=True):
+        excerpt = await before(connection, (partition.topic, partition.index), offset + 1, 1)
+        if all(_time(record.timestamp) <= times[offset] for record in excerpt.records if isinstance(record, Record)):
+            break
+        stale.append(offset)
+    return stale
+
+
+def _time(timestamp_ms: int) -> datetime:
+    return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=min(max(timestamp_ms, 0), _TIME_MAX_MS))
 
 
 def newest(cluster: Cluster) -> tuple[list[DeadLetter], bool]:
     """Return the newest open dead letters of all groups, and whether every partition's leader responded."""
     backlogs = _open_partitions(cluster)[:PARTITIONS_MAX]
-    responses = ask_each(  # No broker has the id -1, so a partition without a leader gets the response None.
-        cluster, [(-1 if backlog.partition.leader is None else backlog.partition.leader, _read(backlog)) for backlog in backlogs]
-    )
+    responses = ask_each(cluster, [(_leader(backlog.partition), _read(backlog)) for backlog in backlogs])
     letters = [
         letter_of(backlog.partition, record, cluster.groups)
         for backlog, excerpt in zip(backlogs, responses, strict=True)
@@ -142,7 +171,9 @@ def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> De
     if all(number.isascii() and number.isdigit() for number in (origin_index, origin_offset)):
         origin = partition.topic.removesuffix(f".{group}{SUFFIX}"), int(origin_index), int(origin_offset)
     address = partition.topic, partition.topic_id, partition.index, record.offset
-    return DeadLetter(*address, group, origin, at_ms=record.timestamp, reason=headers.get("dlt.reason", ""), record=record)
+    timestamp = headers.get("dlt.timestamp", "")
+    origin_ms = int(timestamp) if re.fullmatch("-?[0-9]{1,19}", timestamp) else None
+    return DeadLetter(*address, group, origin, record.timestamp, headers.get("dlt.reason", ""), record, origin_ms)
 
 
 def find(cluster: Cluster, address: Address) -> DeadLetter | None:
@@ -160,31 +191,40 @@ def find(cluster: Cluster, address: Address) -> DeadLetter | None:
 
 def decision_of(letter: DeadLetter) -> Decision | None:
     """Return the decision that closed the dead letter, or None while it is open."""
-    return Decision.objects.filter(topic_id=letter.topic_id, partition=letter.partition, offset=letter.offset).first()
+    decisions = Decision.objects.filter(topic_id=letter.topic_id, partition=letter.partition)
+    return decisions.filter(offset=letter.offset, at__gte=_time(letter.at_ms)).first()
 
 
-def replay(letter: DeadLetter, user: User) -> None:
+def replay(cluster: Cluster, letter: DeadLetter, user: User) -> None:
     """Have the group's service process the original record again, and close the dead letter if that succeeds.
 
     Raises Refused with status 409 if it fails again, and Unavailable if the service is down.
     """
     assert letter.origin is not None
     topic, partition, offset = letter.origin
-    board.replay(services()[letter.group], user, topic=topic, partition=partition, offset=offset)
-    _decide(letter, user, Decision.Action.REPLAY)
+    board.replay(services()[letter.group], user, topic=topic, partition=partition, offset=offset, timestamp_ms=letter.origin_ms)
+    _decide(cluster, letter, user, Decision.Action.REPLAY)
 
 
-def drop(letter: DeadLetter, user: User) -> None:
+def drop(cluster: Cluster, letter: DeadLetter, user: User) -> None:
     """Close the dead letter without processing its record."""
-    _decide(letter, user, Decision.Action.DROP)
+    _decide(cluster, letter, user, Decision.Action.DROP)
 
 
-def _decide(letter: DeadLetter, user: User, action: Decision.Action) -> None:
-    """Record the decision. This is idempotent, so a second click changes nothing."""
+def _decide(cluster: Cluster, letter: DeadLetter, user: User, action: Decision.Action) -> None:
+    """Record the decision. This is idempotent, so a second click changes nothing. Raises Unavailable if the leader is down."""
+    partition = cluster.partitions[letter.topic, letter.partition]
+    decisions = Decision.objects.filter(topic_id=letter.topic_id, partition=letter.partition)
+    times = dict(decisions.filter(offset__lte=letter.offset).values_list("offset", "at"))
+    if (stale := ask_leader(cluster, partition, partial(_stale, partition, times))) is None:
+        raise Unavailable(f"the leader of {letter.topic}-{letter.partition} does not answer")
+    decisions.filter(offset__in=stale).delete()
     Decision.objects.get_or_create(
         topic_id=letter.topic_id,
         partition=letter.partition,
         offset=letter.offset,
         defaults={"topic": letter.topic, "action": action, "by": user},
     )
+    # A letter from a clock that is ahead would make its own decision stale.
+    decisions.filter(offset=letter.offset, at__lt=_time(letter.at_ms)).update(at=_time(letter.at_ms))
     log.info("%s of the letter %s-%d@%d by account %d", action, letter.topic, letter.partition, letter.offset, user.id)

@@ -51,7 +51,10 @@ def find(cluster: Cluster, partition: Partition, record: Record, groups: Sequenc
             unchecked[group] = Failure("unchecked")
         # The copy of a very large record has no key.
         for letter in (letter_of(log, copy, [group]) for copy in copies if copy.key in (record.key, None)):
-            if letter.origin == (partition.topic, partition.index, record.offset):
+            if letter.origin == (partition.topic, partition.index, record.offset) and letter.origin_ms in (
+                None,
+                record.timestamp,
+            ):
                 letters_by_group[group].append(letter)
     return unchecked | {group: _failure(letters, at_ms) for group, letters in letters_by_group.items()}
 
