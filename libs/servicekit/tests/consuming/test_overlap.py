@@ -22,8 +22,10 @@ from django.core.management import call_command
 from django.db import connection
 from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
+from servicekit.consuming.overlap import Overlap
+from servicekit.consuming.progress import FROZEN_SECONDS
 from servicekit.consuming.replaying import NoRecord, read_record
-from servicekit.consuming.runner import GroupConsumer
+from servicekit.consuming.runner import BATCH, GroupConsumer
 from servicekit.inbox import decoders
 from servicekit.inbox.handling import Inbox
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition
@@ -280,6 +282,29 @@ def test_records_of_both_logs_in_the_queue_of_a_busy_consumer_hide_no_change(our
             ours.send("orders", names("lost", 20))
         may_go_on.set()
         shop.wait_for(orders=["first", *names("new", 30)])
+
+
+@pytest.mark.parametrize(("pause_seconds", "count"), [(FROZEN_SECONDS + 1, 1), (FROZEN_SECONDS / 50, 0)])
+def test_consumer_in_a_backlog_checks_the_log_after_a_pause_but_not_for_slow_handlers(
+    ours, running, monkeypatch, pause_seconds, count
+):
+    """A suspended process sees no connection error, only a later time. Here the clock moves only in handlers."""
+    events, clock, checked = names("event", 3 * BATCH), [time.time()], []
+    ours.create("orders")
+    ours.send("orders", events)
+    monkeypatch.setattr(time, "time", lambda: clock[0])
+    check = Overlap._check_record
+    monkeypatch.setattr(Overlap, "_check_record", lambda *arguments: checked.append(check(*arguments)))
+    shop = Shop(ours, ["orders"])
+
+    def take_time(event):
+        if not count or event.subject == events[BATCH + 1]:
+            clock[0] += pause_seconds
+
+    shop.before = take_time
+    with running(shop.consumer()):
+        shop.wait_for(orders=events)
+    assert len(checked) == count
 
 
 def test_inbox_goes_back_no_further_than_its_ids_and_its_start(ours, running, caplog):

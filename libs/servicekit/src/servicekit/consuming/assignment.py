@@ -12,6 +12,7 @@ what it has fetched before, and every caller drops the rest of the current poll.
 
 import logging
 import re
+import time
 from collections.abc import Callable, Sequence
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, Message, TopicPartition, __version__
@@ -21,7 +22,7 @@ from servicekit.consuming.continuity import Continuity, StartsOver, offsets_of
 from servicekit.consuming.failures import FailedRecords
 from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Projection, Step
-from servicekit.consuming.progress import ReadingProgress
+from servicekit.consuming.progress import FROZEN_SECONDS, ReadingProgress
 from servicekit.consuming.records import partition_of
 
 log = logging.getLogger(__name__)
@@ -54,6 +55,7 @@ class Assignment:
         self._is_ignored = is_ignored
         self._doubted: set[Partition] = set()  # The partitions whose messages in the current poll cannot be trusted.
         self._has_placeholders = False  # Whether the store was down during a rebalance, so that some positions are unknown.
+        self._awake_at = time.time()  # Only the wall clock counts the time of a machine's sleep.
 
     def reset(self) -> None:
         """Forget the partitions of the previous client."""
@@ -122,6 +124,12 @@ class Assignment:
         """Have the next `check` drop what the client has fetched, and resume every partition at its position."""
         self._doubted.update(self.positions)
 
+    def _doubt_after_pause(self) -> None:
+        """A process that was suspended has seen no connection error. Each step counts, so that slow handlers are no pause."""
+        before, self._awake_at = self._awake_at, time.time()
+        if self._awake_at - before > FROZEN_SECONDS:
+            self.doubt_all()
+
     def advance(self, step: Step) -> None:
         """Note that the store has made this step of `Overlap.step`, so that the position is committed to Kafka as well."""
         assert step.last_record is not None
@@ -130,6 +138,7 @@ class Assignment:
         self._overlap.last_records[partition] = step.last_record
         self._commits.add(partition)
         self._progress.stalls.advanced(partition)
+        self._doubt_after_pause()
 
     def reposition(self, consumer: Consumer) -> None:
         """Seek to the projection's position in every partition. Raises DependencyDown if the store is not available."""
@@ -152,6 +161,7 @@ class Assignment:
         """
         if self._has_placeholders:
             raise DependencyDown("the store was not available when partitions were assigned")
+        self._doubt_after_pause()
         if self._doubted:
             messages = self._drop_doubted(consumer, messages)
         if self._continuity is not None:

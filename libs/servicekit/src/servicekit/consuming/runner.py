@@ -29,7 +29,7 @@ from servicekit.consuming.group_protocol import JoinRefused
 from servicekit.consuming.membership import Membership
 from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Projection, StoreBroken
-from servicekit.consuming.progress import FROZEN_SECONDS, ReadingProgress, known_ends
+from servicekit.consuming.progress import ReadingProgress, known_ends
 from servicekit.consuming.redundant import RedundantRecords
 from servicekit.consuming.retries import Retries, RetryPolicy
 from servicekit.consuming.subscriptions import is_unwanted_dead_letter_topic
@@ -97,7 +97,7 @@ class GroupConsumer:
         )
         self._linger = Linger(BATCH // 2)  # Pauses briefly under steady traffic, so that batches get larger.
         self._read_at = time.monotonic()
-        self._drained_at: float | None = None  # The time of the last poll, if that has emptied the client's queue.
+        self._is_drained = False  # Whether the last poll has emptied the client's queue.
         self._errors_in_a_row = 0
         self._problem: str | None = _NOT_STARTED
 
@@ -125,7 +125,7 @@ class GroupConsumer:
                 self._poll_once(consumer, stop)
 
     def _needs_new_client(self) -> bool:
-        if self._drained_at is not None and self._overlap.is_stuck(self._failed.paused):
+        if self._is_drained and self._overlap.is_stuck(self._failed.paused):
             log.info("joining again with a new client, because this one gets nothing from the partitions' leaders")
             return True
         return self._membership.should_rejoin()
@@ -164,10 +164,7 @@ class GroupConsumer:
         messages = self._membership.check_messages(read(consumer, min(timeout_seconds, self._failed.seconds_until_due())))
         if messages:
             self._read_at = time.monotonic()
-        # A process that was suspended has seen no connection error. Only the wall clock counts the time of a machine's sleep.
-        if self._drained_at is not None and time.time() - self._drained_at > FROZEN_SECONDS:
-            self._assignment.doubt_all()
-        self._drained_at = time.time() if len(messages) < BATCH else None
+        self._is_drained = len(messages) < BATCH
         return messages
 
     def _pause_until_recovered(self, consumer: Consumer, error: DependencyDown, stop: threading.Event) -> None:
