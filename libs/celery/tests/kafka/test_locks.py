@@ -7,6 +7,7 @@ acknowledgement. `take` and `take_for_fetch` return what to send for a list of p
 needs a request of its own now. `refused` returns whether it is known which lock was lost, which needs a request with only one.
 """
 
+from dataclasses import replace
 from uuid import UUID
 
 from tinykraft_celery.kafka.locks import Locks, Position
@@ -68,5 +69,14 @@ def test_other_record_at_a_known_offset_is_run():
     locks.settle(C, AcknowledgeType.ACCEPT, 1)
     assert locks.refused(locks.take_for_fetch([0]))
     locks.settle(B, AcknowledgeType.ACCEPT, 1)
-    assert all(locks.acquired(position, 2, fingerprint=7) for position in (A, B, C))
+    assert all(locks.acquired(replace(position, fingerprint=7), 2) for position in (A, B, C))
     assert locks.take_for_fetch([0]) == []
+
+
+def test_end_of_a_lost_task_does_not_acknowledge_the_one_at_its_offset():
+    locks, other = holding(A), replace(A, fingerprint=7)
+    assert locks.acquired(other, 1)
+    locks.settle(A, AcknowledgeType.ACCEPT, 2)
+    assert locks.take_for_fetch([0]) == []
+    locks.settle(other, AcknowledgeType.RELEASE, 3)
+    assert [ack.kind for ack in locks.take_for_fetch([0])] == [AcknowledgeType.RELEASE]

@@ -7,8 +7,7 @@ redelivered record (after a change of leader or an expired lock) is not run agai
 
 import math
 from collections.abc import Collection
-from dataclasses import dataclass
-from typing import NamedTuple
+from dataclasses import dataclass, field
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 from tinykraft_wire.protocol.types import UUID
@@ -18,10 +17,14 @@ FINISHED_MAX = 10_000
 RENEWALS_PER_LOCK = 3
 
 
-class Position(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Position:
+    """The place of a record. A log that has lost its tail gives it to another record, which has another `fingerprint`."""
+
     topic_id: UUID
     partition: int
     offset: int
+    fingerprint: int = field(default=0, compare=False)
 
 
 @dataclass(eq=False, slots=True)
@@ -31,7 +34,6 @@ class Ack:
     position: Position
     kind: AcknowledgeType
     due: float
-    fingerprint: int  # A hash of the record.
     alone: bool = False
 
 
@@ -45,26 +47,28 @@ class Locks:
         self.settled: dict[Position, Ack] = {}  # Acknowledgements that the broker has not confirmed yet.
         self._finished: dict[Position, int] = {}  # The fingerprints of records that outlasted their lock, oldest first.
 
-    def acquired(self, position: Position, now: float, fingerprint: int = 0) -> bool:
-        """Register a fetched record, and return whether it is new to this member and so has to be run.
-
-        A log that has lost its tail gives its offsets to other records, so a record is known only if its `fingerprint` is too.
-        """
+    def acquired(self, position: Position, now: float) -> bool:
+        """Register a fetched record, and return whether it is new to this member and so has to be run."""
         self.acquired_at = now
         pending_ack, finished = self.settled.pop(position, None), self._finished.pop(position, None)
         if pending_ack is not None and pending_ack.kind == AcknowledgeType.ACCEPT:
-            finished = pending_ack.fingerprint
-        if finished == fingerprint:  # It has run already, so only accept it again.
-            self.settled[position] = Ack(position, AcknowledgeType.ACCEPT, now, fingerprint)
+            finished = pending_ack.position.fingerprint
+        if finished == position.fingerprint:  # It has run already, so only accept it again.
+            self.settled[position] = Ack(position, AcknowledgeType.ACCEPT, now)
             return False
+        is_new = not self._holds(position)
+        self.held[position] = Ack(position, AcknowledgeType.RENEW, now + self.lock_s / RENEWALS_PER_LOCK)
+        return is_new
+
+    def _holds(self, position: Position) -> bool:
         renewal = self.held.get(position)
-        self.held[position] = Ack(position, AcknowledgeType.RENEW, now + self.lock_s / RENEWALS_PER_LOCK, fingerprint)
-        return renewal is None or renewal.fingerprint != fingerprint
+        return renewal is not None and renewal.position.fingerprint == position.fingerprint
 
     def settle(self, position: Position, kind: AcknowledgeType, now: float) -> None:
         """Queue an acknowledgement. This does nothing if the record is not held."""
-        if (renewal := self.held.pop(position, None)) is not None:
-            self.settled[position] = Ack(position, kind, now + LINGER_S, renewal.fingerprint)
+        if self._holds(position):
+            del self.held[position]
+            self.settled[position] = Ack(position, kind, now + LINGER_S)
 
     def next_due(self, partitions: Collection[int]) -> float:
         return min((ack.due for acks in (self.settled, self.held) for ack in _select(acks, partitions)), default=math.inf)
@@ -106,7 +110,7 @@ class Locks:
             del self.settled[ack.position]
             if ack.kind == AcknowledgeType.ACCEPT:
                 # The broker will redeliver it, and `acquired` must not run it again.
-                self._finished[ack.position] = ack.fingerprint
+                self._finished[ack.position] = ack.position.fingerprint
                 if len(self._finished) > FINISHED_MAX:
                     del self._finished[next(iter(self._finished))]
         return True

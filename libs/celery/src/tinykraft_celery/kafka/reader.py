@@ -30,7 +30,10 @@ T = TypeVar("T")
 
 
 def offset_of(cluster: Cluster, placement: Placement, which: int, partition: int = 0) -> int:
-    """Return a partition's log start offset if `which` is EARLIEST, or its end offset if it is LATEST."""
+    """Return a partition's log start offset if `which` is EARLIEST, or its end offset if it is LATEST.
+
+    Any other value is a timestamp, for which it returns the first offset that is not older, or -1.
+    """
     topic = ListOffsetsTopic(name=placement.name, partitions=[ListOffsetsPartition(partition_index=partition, timestamp=which)])
     request = ListOffsetsRequest(replica_id=-1, topics=[topic])
     result = cluster.ask(placement.leader(partition), request, ListOffsetsResponse).topics[0].partitions[0]
@@ -52,29 +55,56 @@ class Reader:
         self._topic_id: UUID | None = None  # If the topic has another id, the next `read` starts from its beginning.
         self._link: Link | None = None
         self._interrupted = False
-        self._skips_history = False  # Set by `skip_to_end`.
+        self._history_ms: int | None = None  # Set by `skip_to_end`. Records up to this timestamp are not read again.
+        self._last: Record | None = None  # The record before the position.
+        self._read_at = -math.inf  # When the last `read` ended, if it succeeded.
         self.position = 0
         self.at_end = False  # Whether the last `read` came to the end.
 
     def skip_to_end(self) -> None:
         placement = self._cluster.place(self.topic)
         self._topic_id, self.position = placement.id, offset_of(self._cluster, placement, LATEST)
-        self._skips_history = True
+        self._last = next(self.look_up([self.position - 1]), None) if self.position else None
+        self._history_ms = max(int(time.time() * 1000), self._last.timestamp if self._last else 0)
 
     def rewind(self) -> None:
         self._topic_id = None
 
     def read(self, wait_s: float = 0) -> list[Record]:
-        """Return the next records, waiting up to `wait_s`. If the topic is new or the position invalid, reset and return none."""
+        """Return the next records, waiting up to `wait_s`. If the topic is new or the position invalid, reset and return none.
+
+        A log that went back may have reused offsets since, so after a failure or a pause the last record must still be there.
+        """
         self.at_end = False
+        was_away, self._read_at = time.time() - self._read_at > PAUSE_MAX_S, -math.inf
+        if was_away and self.position and (self._last is None or self._last not in self.look_up([self._last.offset])):
+            self._go_back()  # Compaction and retention can cause this too, which only costs time.
+        records = self._read(wait_s)
+        if records:
+            self._last = records[-1]
+            if self._history_ms is not None:
+                self._history_ms = max(self._history_ms, *(record.timestamp for record in records))
+        self._read_at = time.time()
+        return records
+
+    def _go_back(self) -> None:
+        """Return to the start, or after `skip_to_end` to the first new record, so as not to replay old control commands."""
+        if self._history_ms is None:
+            self.rewind()
+            return
+        placement = self._cluster.place(self.topic)
+        offsets = [offset_of(self._cluster, placement, which) for which in (LATEST, self._history_ms + 1)]
+        self.position, self._last = min(offset for offset in (self.position, *offsets) if offset >= 0), None
+
+    def _read(self, wait_s: float) -> list[Record]:
         placement = self._cluster.place(self.topic)
         result = self._fetch(placement, self.position, FETCH_BYTES, wait_s) if placement.id == self._topic_id else None
         if result is None or result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = offset_of(self._cluster, placement, EARLIEST)
-            if self._skips_history and result is not None and start <= self.position:
-                # The position is beyond the end of a truncated log. Go to the end, so as not to replay old control commands.
-                start = offset_of(self._cluster, placement, LATEST)
-            self._topic_id, self.position = placement.id, start
+            if result is not None and start <= self.position and self._history_ms is not None:
+                self._go_back()  # The position is beyond the end of a truncated log.
+            else:
+                self._topic_id, self.position, self._last = placement.id, start, None
             self.begin_again()
             return []
         check(result.error_code, "Read", f"topic {placement.name}")
@@ -139,19 +169,10 @@ class Table(Reader, Generic[T]):
         super().__init__(cluster, topic)
         self._summarize = summarize
         self.rows: dict[bytes, T] = {}
-        self._last: Record | None = None
-        self._read_at = -math.inf  # When the last `read` ended, if it succeeded.
 
     def read(self, wait_s: float = 0) -> list[Record]:
-        """Do what `Reader.read` does, but begin again if the log went back, because it may have reused offsets since."""
-        was_away = time.time() - self._read_at > PAUSE_MAX_S
-        self._read_at = -math.inf
-        if was_away and self._last is not None and self._last not in self.look_up([self._last.offset]):
-            self.rewind()  # Compaction can cause this too, which only costs time.
         records = super().read(wait_s)
-        self._read_at = time.time()
         for record in records:
-            self._last = record
             if record.value is None:
                 self.rows.pop(record.key or b"", None)
             else:
@@ -160,4 +181,3 @@ class Table(Reader, Generic[T]):
 
     def begin_again(self) -> None:
         self.rows.clear()
-        self._last = None

@@ -193,10 +193,10 @@ class Session:
             except KafkaError as error:
                 log.error("Skipped the batch at offset %d of topic %s: %s", header.base_offset, self.membership.group, error)
         for offset, count in delivery_counts.items():
-            position = Position(self._topic_id, partition.partition_index, offset)
             record = records.get(offset)
             fingerprint = 0 if record is None else record.timestamp << 32 | zlib.crc32(record.value or b"")
-            is_new = self._locks.acquired(position, now, fingerprint)
+            position = Position(self._topic_id, partition.partition_index, offset, fingerprint)
+            is_new = self._locks.acquired(position, now)
             if record is None:
                 self._locks.settle(position, AcknowledgeType.GAP, now)  # GAP: there is no record at this offset
             elif is_new:

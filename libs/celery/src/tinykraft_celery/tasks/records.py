@@ -4,6 +4,7 @@
     due          in the delayed topic: when a task is to be sent or a lease expires, in ms since 1970
     until        replaces `due` for an offloaded task, which is due only when its lease has ended
     stored_at    where the task is, if it was too large to be copied into this record (`references.py`)
+    checksum     with `stored_at`: the CRC-32 of that task
     level        the task's priority level
     retries      in the delayed topic: Celery's count of retries
     held         in a lease: the number of tasks that the worker holds

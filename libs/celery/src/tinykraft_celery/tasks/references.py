@@ -1,10 +1,12 @@
 """A reference stands in for a task that is too large for the delayed or the dead-letter topic (the claim check pattern).
 
 It is a record with an empty value, whose header `stored_at` says where the original record is in its queue's topic. Even when it
-is acknowledged, the original stays there until retention or a purge deletes it.
+is acknowledged, the original stays there until retention or a purge deletes it. The header `checksum` tells it from another
+task that got its offset after the log had gone back. References of earlier releases have none.
 """
 
 import re
+import zlib
 
 from tinykraft_wire.record.records import Record
 
@@ -20,11 +22,15 @@ _PLACE = re.compile(r"(?P<level>[0-9]+) (?P<partition>[0-9]+) (?P<offset>[0-9]+)
 
 def as_reference(record: Outgoing, level: int, position: Position) -> Outgoing:
     place = f"{level} {position.partition} {position.offset} {position.topic_id}"
-    return Outgoing(record.key, b"", [*record.headers, *records.headers(stored_at=place)])
+    return Outgoing(record.key, b"", [*record.headers, *records.headers(stored_at=place, checksum=_checksum(record.value))])
+
+
+def _checksum(value: bytes | None) -> str:
+    return f"{zlib.crc32(value or b''):08x}"
 
 
 def task_in(record: Record, cluster: Cluster, topics: QueueTopics) -> bytes | None:
-    """Return the record's value, or the task that it refers to. Return None if that task has been deleted."""
+    """Return the record's value, or the task that it refers to. Return None if that task was deleted or lost."""
     place = None if record.value else _PLACE.fullmatch(records.text(record, "stored_at"))
     if place is None:
         return record.value or b""
@@ -32,4 +38,4 @@ def task_in(record: Record, cluster: Cluster, topics: QueueTopics) -> bytes | No
     if topic is None or (placement := cluster.find(topic)) is None or str(placement.id) != place["topic_id"]:
         return None
     found = Reader(cluster, topic).look_up([int(place["offset"])], int(place["partition"]))
-    return next((task.value for task in found), None)
+    return next((task.value for task in found if records.text(record, "checksum") in ("", _checksum(task.value))), None)

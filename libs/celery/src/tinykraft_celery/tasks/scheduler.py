@@ -165,9 +165,13 @@ class Scheduler:
                 self._send_round()
         return 0
 
+    def _uses_due_level(self) -> bool:
+        """A log that went back may have lost the announcement, without which other workers do not read that topic."""
+        return DUE in self._levels and records.level_key(DUE) in self._entries.rows
+
     def _open_due_level(self) -> None:
         """Start using the topic for due tasks, but only once there is a backlog: it costs every worker two threads."""
-        if DUE in self._levels or DUE not in self._topics.waiting or time.monotonic() < self._open_due_level_at:
+        if self._uses_due_level() or DUE not in self._topics.waiting or time.monotonic() < self._open_due_level_at:
             return
         if self._has_backlog() and any(key.startswith(_TASKS) for key in self._entries.due().values()):
             try:
@@ -224,7 +228,7 @@ class Scheduler:
     def _send(self, level: int, tasks: list[Record]) -> None:
         """Send tasks to the topic of DUE if that is in use and accepts them, else to their own level's, else postpone them."""
         outgoing = [Outgoing(None, task.value, records.headers(deliveries=records.number(task, "deliveries"))) for task in tasks]
-        for target in (DUE, level) if DUE in self._levels else (level,):
+        for target in (DUE, level) if self._uses_due_level() else (level,):
             try:
                 self._producer.send(self._topics.waiting[target], outgoing)
             except Refused as error:

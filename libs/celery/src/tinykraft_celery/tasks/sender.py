@@ -6,6 +6,8 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
+from tinykraft_wire.protocol.types import UUID
+
 from tinykraft_celery.errors import TaskTooLarge
 from tinykraft_celery.kafka.producer import Outgoing, Producer
 from tinykraft_celery.tasks import records
@@ -20,17 +22,24 @@ class Sender:
     def __init__(self, producer: Producer) -> None:
         self._producer, self._options = producer, producer.cluster.options
         self._topics: dict[str, QueueTopics] = {}
-        self._announced: set[tuple[str, int]] = set()
+        self._announced: set[UUID] = set()  # The ids of the topics of priority levels.
 
     def send(self, queue: str, value: bytes, headers: Mapping[str, Any], priority: int) -> None:
         """Send a task. `value` is kombu's envelope, and `headers` are Celery's headers from that envelope."""
         topics = self._topics.get(queue) or self._topics.setdefault(queue, QueueTopics.of(self._options, queue))
         level = topics.level_of(priority)
-        # On first use, create the level's topic, and announce the level in the delayed topic, which all workers read.
-        if level and (queue, level) not in self._announced:
-            self._producer.cluster.persist(lambda: self._producer.cluster.place(topics.waiting[level]))
+        self._announce(topics, level)
+        self._write(topics, level, value, headers)
+        self._announce(topics, level)  # Only the write may have shown that the cluster has lost the topic and its announcement.
+
+    def _announce(self, topics: QueueTopics, level: int) -> None:
+        """On first use, create the level's topic, and announce the level in the delayed topic, which all workers read."""
+        cluster = self._producer.cluster
+        if level and (topic_id := cluster.persist(lambda: cluster.place(topics.waiting[level])).id) not in self._announced:
             self._producer.send(topics.delayed, [Outgoing(records.level_key(level), b"")])
-            self._announced.add((queue, level))
+            self._announced.add(topic_id)
+
+    def _write(self, topics: QueueTopics, level: int, value: bytes, headers: Mapping[str, Any]) -> None:
         due = _time_of(headers.get("eta"))
         if due - time.time() > DELAY_MIN_S:
             record_headers = records.headers(due=int(due * 1000), level=level, retries=headers.get("retries"))
