@@ -101,6 +101,16 @@ def test_latest_write_wins() -> None:
     assert disk.storage.read(PATH) == b"five"
 
 
+def test_a_caller_is_told_of_its_write_although_later_ones_are_queued() -> None:
+    disk = Disk()
+    checkpoints, _ = writer(disk)
+    told: list[tuple[bool, bytes]] = []
+    for data in (b"one", b"two"):
+        checkpoints.write_soon(PATH, data, lambda is_durable: told.append((is_durable, disk.storage.read(PATH))))
+    disk.settle()
+    assert told == [(True, b"one"), (True, b"two")]
+
+
 def test_pending_writes_are_coalesced_on_a_slow_disk() -> None:
     disk = Disk()
     disk.storage.fsync_delay_ms = 1000

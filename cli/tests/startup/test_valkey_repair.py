@@ -1,6 +1,7 @@
 """Valkey starts on whatever a power cut leaves of its append-only files: under `./board up`, Compose and the chart."""
 
 import os
+import shutil
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -68,7 +69,7 @@ def test_a_check_that_fails_is_reported_and_changes_nothing(tmp_path: Path) -> N
     path.parent.mkdir()
     path.write_bytes(A)
     with pytest.raises(CliError, match=path.name):
-        valkey_repair.repair(tmp_path, "false")
+        valkey_repair.repair(tmp_path, shutil.which("false"))
     assert path.read_bytes() == A
 
 

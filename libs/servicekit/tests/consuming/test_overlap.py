@@ -12,7 +12,7 @@ import time
 import zlib
 from collections import Counter
 from contextlib import ExitStack, contextmanager
-from datetime import timedelta
+from datetime import datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
@@ -22,11 +22,13 @@ from django.core.management import call_command
 from django.db import connection
 from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
+from servicekit.consuming import overlap
+from servicekit.consuming.last_records import LastRecord, to_text
 from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.progress import FROZEN_SECONDS
 from servicekit.consuming.replaying import NoRecord, read_record
 from servicekit.consuming.runner import BATCH, GroupConsumer
-from servicekit.inbox import decoders
+from servicekit.inbox import decoders, positions
 from servicekit.inbox.handling import Inbox
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition
 from servicekit.inbox.starting import StartingPositions
@@ -403,3 +405,79 @@ def test_positions_of_the_earlier_release_get_their_last_record(ours, running, c
     ours.send("orders", names("new", 8))
     with running(shop.consumer()):
         shop.wait_for(orders=["lost1", "lost2", "lost3", *names("new", 8)])
+
+
+def pretend_that_the_inbox_began_long_ago():
+    for position in ConsumedPosition.objects.all():
+        position.last_record = to_text(LastRecord.parse(position.last_record)._replace(origin_ms=0))
+        position.save()
+
+
+def test_a_second_loss_does_not_go_back_to_events_whose_ids_have_expired_since_the_first(ours, running, monkeypatch):
+    class InTenDays(datetime):
+        @classmethod
+        def now(cls, tz=None):
+            return datetime.now(tz) + timedelta(days=10)
+
+    ours.create("orders", **{"retention.ms": "-1"})
+    ours.send("orders", ["ancient"], age=timedelta(days=40))
+    ours.send("orders", ["aging"], age=timedelta(days=25))
+    ours.send("orders", ["today"])
+    ours.restart(save="old")
+    shop, handled = Shop(ours, ["orders"]), ["ancient", "aging", "today"]
+
+    def handle(name):
+        ours.send("orders", [name])
+        handled.append(name)
+        with running(shop.consumer()):
+            shop.wait_for(orders=handled)
+
+    handle("lost")
+    pretend_that_the_inbox_began_long_ago()
+    ours.restart(restore="old")
+    handle("lost too")
+    monkeypatch.setattr(positions, "datetime", InTenDays)
+    assert ConsumedEvent.objects.filter(event_id__in=["orders/ancient", "orders/aging"]).delete()[0] == 2
+    ours.restart(restore="old")
+    handle("new")
+
+
+def test_a_backdated_last_record_does_not_lead_back_to_events_whose_ids_have_expired(ours, running):
+    ours.create("orders", **{"retention.ms": "-1"})
+    ours.send("orders", ["ancient"], age=timedelta(days=40))
+    ours.restart(save="old")
+    ours.send("orders", ["backdated"], age=timedelta(days=90))
+    shop = Shop(ours, ["orders"])
+    with running(shop.consumer()):
+        shop.wait_for(orders=["ancient", "backdated"])
+    pretend_that_the_inbox_began_long_ago()
+    assert ConsumedEvent.objects.filter(event_id="orders/ancient").delete()[0] == 1
+    ours.restart(restore="old")
+    ours.send("orders", ["new"])
+    with running(shop.consumer()):
+        shop.wait_for(orders=["ancient", "backdated", "new"])
+
+
+def test_a_trimmed_last_record_skips_nothing_and_takes_no_request(ours, running, monkeypatch):
+    monkeypatch.setitem(QUICK_CLIENT, "auto.offset.reset", "latest")
+    ours.create("orders")
+    ours.send("orders", ["a", "b"])
+    shop = Shop(ours, ["orders"])
+    with running(shop.consumer()):
+        shop.wait_for(orders=["a", "b"])
+    ours.trim("orders", 2)
+    ours.send("orders", ["c", "d"])
+    monkeypatch.setattr(overlap.Topics, "offsets_at", None)
+    with running(shop.consumer()):
+        shop.wait_for(orders=["a", "b", "c", "d"])
+
+
+def test_the_time_of_the_reading_is_not_before_that_of_a_producer_whose_clock_is_ahead():
+    """Otherwise its record would pass for a new one once compaction has removed the last record."""
+
+    def record(offset, timestamp_ms):
+        fields = {"offset": offset, "timestamp": (1, timestamp_ms), "leader_epoch": 0, "key": b"", "value": b""}
+        return SimpleNamespace(**{name: lambda value=value: value for name, value in fields.items()})
+
+    ahead_ms = int(time.time() * 1000) + 60_000
+    assert LastRecord.unread(0).after(record(0, ahead_ms)).after(record(1, 0)).seen_ms == ahead_ms

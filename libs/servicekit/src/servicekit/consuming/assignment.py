@@ -168,7 +168,7 @@ class Assignment:
             # A store that starts over can afford to notice a recreated topic late.
             can_wait = isinstance(self._projection.store, StartsOver)
             self._continuity.check_ids(consumer, list(self.positions), is_idle=can_wait or not messages)
-        return self._overlap.check(messages)
+        return self._overlap.check(consumer, messages)
 
     def _drop_doubted(self, consumer: Consumer, messages: Sequence[Message]) -> list[Message]:
         """Return the messages without those of the doubted partitions, which the client fetches again."""

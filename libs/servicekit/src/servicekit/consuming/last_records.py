@@ -16,14 +16,14 @@ _TIME_MAX_MS = 200_000_000_000_000  # A producer can set any timestamp, and `dat
 class LastRecord(NamedTuple):
     """The last record before `position`. Only transaction markers and aborted records lie between it and the position.
 
-    `digest` is empty if the log had no record at `offset`. `seen_ms` is when it was read, but not before its own timestamp. The
-    consumer has read every record from the offset `origin` on, and began with that at `origin_ms`. Times count from 1970.
+    `digest` is empty if the log had no record at `offset`. `seen_ms` is when it was read, but not before the timestamp of any
+    step so far. The consumer has read every record from the offset `origin` on, and began with that at `origin_ms`. Times count
+    from 1970.
     """
 
     position: int
     offset: int
     digest: str
-    timestamp_ms: int
     seen_ms: int
     origin: int
     origin_ms: int
@@ -32,13 +32,13 @@ class LastRecord(NamedTuple):
     def unread(cls, position: int) -> Self:
         """Return the description for a consumer that begins at `position` now, and knows no record before it."""
         now_ms = _now_ms()
-        return cls(position, position - 1, "", now_ms, now_ms, position, now_ms)
+        return cls(position, position - 1, "", now_ms, position, now_ms)
 
     def after(self, message: "Message") -> "LastRecord":
         """Return the description for the position behind this record."""
         offset, timestamp_ms = message.offset() or 0, message.timestamp()[1]
-        seen_ms = min(max(_now_ms(), timestamp_ms), _TIME_MAX_MS)
-        return LastRecord(offset + 1, offset, digest_of(message), timestamp_ms, seen_ms, self.origin, self.origin_ms)
+        seen_ms = min(max(_now_ms(), timestamp_ms, self.seen_ms), _TIME_MAX_MS)
+        return LastRecord(offset + 1, offset, digest_of(message), seen_ms, self.origin, self.origin_ms)
 
     @classmethod
     def parse(cls, text: str | None) -> Self | None:

@@ -62,7 +62,6 @@ class Membership:
             **options,
             "group.id": self._group,
             "client.id": self._group,
-            "auto.offset.reset": "earliest",
             "enable.auto.commit": False,
             "enable.partition.eof": True,
             **self._protocol.choose(options | overrides),
@@ -70,6 +69,8 @@ class Membership:
             "reconnect.backoff.max.ms": 1000,
             **callbacks,
             **overrides,
+            # Reading resumes at the last record that was read. If retention has deleted it, `latest` would skip all that follow.
+            "auto.offset.reset": "earliest",
         }
         if debug_mode.is_on():  # A consumer that stands at a breakpoint keeps its partitions.
             settings.setdefault("max.poll.interval.ms", DEBUG_POLL_INTERVAL_MS)

@@ -79,7 +79,7 @@ class Overlap:
         """Return whether nothing of this partition has been relied on since its last seek."""
         return self._resuming.get(partition) is False
 
-    def check(self, messages: list[Message]) -> list[Message]:
+    def check(self, consumer: Consumer, messages: list[Message]) -> list[Message]:
         """Return a poll's messages without the overlap.
 
         If a log has changed, it moves the position back and raises PositionMoved, or TopicChanged if the store starts over.
@@ -87,16 +87,16 @@ class Overlap:
         """
         if not self._resuming:
             return messages
-        return [message for message in messages if not self._is_overlap(message)]
+        return [message for message in messages if not self._is_overlap(consumer, message)]
 
-    def _is_overlap(self, message: Message) -> bool:
+    def _is_overlap(self, consumer: Consumer, message: Message) -> bool:
         partition, offset = partition_of(message), message.offset() or 0
         position = self._positions.get(partition)
         if partition not in self._resuming or position is None or (message.error() is not None and not is_end(message)):
             return False
         if offset >= position:
             if not self._resuming.pop(partition) and position > 0:
-                self._check_absence(partition)
+                self._check_absence(consumer, partition)
             return False
         if not is_end(message):
             self._check_record(partition, message)
@@ -117,7 +117,7 @@ class Overlap:
         elif last is None or message.offset() != last.offset or digest_of(message) != last.digest:
             self._go_back(partition, "the record that was read last is gone")
 
-    def _check_absence(self, partition: Partition) -> None:
+    def _check_absence(self, consumer: Consumer, partition: Partition) -> None:
         """Check a log that has no record where the last one was.
 
         Compaction or retention may have removed it, or its offset now belongs to a transaction marker or an aborted record.
@@ -126,6 +126,9 @@ class Overlap:
         last = self.last_records.get(partition)
         if last is None:
             self._adopt(partition, LastRecord.unread(self._positions[partition]))
+            return
+        start, _ = consumer.get_watermark_offsets(TopicPartition(*partition), cached=True)
+        if start > last.offset:  # The log has nothing up to that offset, as after a purge, so there is nothing to ask.
             return
         with self._cluster() as topics:
             younger = topics.offsets_at([partition], datetime.fromtimestamp((last.seen_ms + 2) / 1000, UTC)).get(partition)

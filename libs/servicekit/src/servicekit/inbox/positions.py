@@ -63,9 +63,10 @@ class TablePositions:
         began = datetime.fromtimestamp(last.origin_ms / 1000, UTC)
         if began > horizon:
             # What lay before the origin was left out on purpose, as by INBOX_START. Only newer records there are read.
-            return min(last.origin, offset_at(began))
+            # An earlier rewind may have put the origin among events whose ids have expired since.
+            return min(max(last.origin, offset_at(horizon)), offset_at(began))
         # The new records follow the lost ones in time, even if the consumer was stopped for longer than ids are kept.
-        return offset_at(datetime.fromtimestamp(min(horizon.timestamp(), last.timestamp_ms / 1000), UTC))
+        return offset_at(datetime.fromtimestamp(min(horizon.timestamp(), last.seen_ms / 1000), UTC))
 
     def take(self, step: Step) -> None:
         """Move the position from `step.expected` to `step.next`. Raises PositionMoved if another is stored.
