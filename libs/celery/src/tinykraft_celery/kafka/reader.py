@@ -58,6 +58,7 @@ class Reader:
         self._history_ms: int | None = None  # Set by `skip_to_end`. Records up to this timestamp are not read again.
         self._last: Record | None = None  # The record before the position.
         self._read_at = -math.inf  # When the last `read` ended, if it succeeded.
+        self._placement: Placement | None = None  # The one that it used.
         self.position = 0
         self.at_end = False  # Whether the last `read` came to the end.
 
@@ -76,33 +77,34 @@ class Reader:
         A log that went back may have reused offsets since, so after a failure or a pause the last record must still be there.
         """
         self.at_end = False
-        was_away, self._read_at = time.time() - self._read_at > PAUSE_MAX_S, -math.inf
+        read_at, self._read_at = self._read_at, -math.inf
+        placement = self._cluster.place(self.topic)
+        # Another thread's request may have met the broken connection, which has made the cluster look up the topic again.
+        was_away = time.time() - read_at > PAUSE_MAX_S or placement != self._placement
         if was_away and self.position and (self._last is None or self._last not in self.look_up([self._last.offset])):
-            self._go_back()  # Compaction and retention can cause this too, which only costs time.
-        records = self._read(wait_s)
+            self._go_back(placement)  # Compaction and retention can cause this too, which only costs time.
+        records = self._read(placement, wait_s)
         if records:
             self._last = records[-1]
             if self._history_ms is not None:
                 self._history_ms = max(self._history_ms, *(record.timestamp for record in records))
-        self._read_at = time.time()
+        self._read_at, self._placement = time.time(), placement
         return records
 
-    def _go_back(self) -> None:
+    def _go_back(self, placement: Placement) -> None:
         """Return to the start, or after `skip_to_end` to the first new record, so as not to replay old control commands."""
         if self._history_ms is None:
             self.rewind()
             return
-        placement = self._cluster.place(self.topic)
         offsets = [offset_of(self._cluster, placement, which) for which in (LATEST, self._history_ms + 1)]
         self.position, self._last = min(offset for offset in (self.position, *offsets) if offset >= 0), None
 
-    def _read(self, wait_s: float) -> list[Record]:
-        placement = self._cluster.place(self.topic)
+    def _read(self, placement: Placement, wait_s: float) -> list[Record]:
         result = self._fetch(placement, self.position, FETCH_BYTES, wait_s) if placement.id == self._topic_id else None
         if result is None or result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
             start = offset_of(self._cluster, placement, EARLIEST)
             if result is not None and start <= self.position and self._history_ms is not None:
-                self._go_back()  # The position is beyond the end of a truncated log.
+                self._go_back(placement)  # The position is beyond the end of a truncated log.
             else:
                 self._topic_id, self.position, self._last = placement.id, start, None
             self.begin_again()
