@@ -19,5 +19,5 @@ def index(database: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr("search.positions.now_ms", lambda: searching.NOW_MS)
     monkeypatch.setattr("search.rebuilding.now_ms", lambda: searching.NOW_MS)
     made = searching.Index()
-    made.indexing.store.start_over()
+    made.indexing.store.empty()
     return made

@@ -13,11 +13,11 @@ from article import moderation, services
 from article.upkeep.republishing import PUBLISHER
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
 from repeats import either_database
-from servicekit.outbox import position_table, repair_lease
+from servicekit.outbox import log_checks, position_table, repair_lease
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent, RelayLease
 from servicekit.outbox.repair_lease import RepairLease
 from servicekit.rest.identity import Caller
-from servicekit.upkeep.republishing import run, watch
+from servicekit.upkeep.republishing import examining, run, watch
 from servicekit.upkeep.republishing.run import RepublishFailed
 
 # ruff: noqa: F811 - the fixture
@@ -57,6 +57,28 @@ def test_short_log_gets_the_lost_changes_and_the_decision_with_its_id(stores: St
     last = {int(event.subject): event for event in stores.events()}
     assert [last[key].type for key in (deleted, hidden, new)] == ["article.deleted", "article.hidden", "article.updated"]
     assert last[int(decision.subject)].id == decision.id
+
+
+def test_doubt_of_a_read_model_is_answered_only_for_a_complete_log(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    def is_answered() -> bool:
+        """Run the watch up to its first pause, without a repair."""
+        stop = threading.Event()
+        with monkeypatch.context() as patch:
+            patch.setattr(log_checks, "pending", lambda source: {"search": "doubt"})
+            patch.setattr(log_checks, "answer", answer := Mock())
+            patch.setattr(watch.LogWatch, "repair", lambda *_: False)
+            watch.LogWatch(PUBLISHER).run(Mock(is_set=stop.is_set, wait=lambda seconds: stop.set() or True))
+        return answer.called
+
+    copy = stores.copy_log()
+    write(stores)
+    assert is_answered()
+    stores.restore_log(copy)
+    with monkeypatch.context() as lagging:  # The log ends early, but the broker gives no proof of a loss.
+        lagging.setattr(examining.Examiner, "_is_out_of_range", lambda *_: False)
+        assert (is_answered(), position_table.standing().fault) == (False, "")
+    assert (is_answered(), position_table.standing().fault) == (False, "older log")
+    assert stores.repair() and is_answered()
 
 
 def test_older_database_is_left_alone_also_after_the_log_is_lost(stores: Stores) -> None:

@@ -8,6 +8,7 @@ SHAPE is the version of the index's format, and NEXT the tables that a rebuild f
 
 import io
 import json
+import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -21,11 +22,13 @@ from django.test import Client
 from reading_suite import consuming
 from repeats import either_database
 from search import consumers, rebuilding
+from search.doubts import DoubtWatch
 from search.indexing import make_consumer
 from search.tables import NEXT, SHAPE
 from searching import PARTITIONS, Index, post
 from service_suite import bearer
 from servicekit.consuming.positions import Step
+from servicekit.outbox import log_checks
 from waiting import wait_until
 
 pytestmark = pytest.mark.ci
@@ -155,6 +158,33 @@ def test_rebuild_from_an_incomplete_log_fails_and_keeps_the_index(index: Index) 
     with NEXT.engine.writing():
         NEXT.create()
     assert (rebuild("--republished")["records"], index.found("서울")) == (0, [])
+
+
+@either_database
+def test_index_that_started_over_is_trusted_once_it_has_read_a_complete_log(index: Index, publish: Publish, monkeypatch) -> None:
+    store, silent = index.indexing.store, ["board/article"]
+    monkeypatch.setattr(log_checks, "ask", lambda sources, doubt: silent)
+    monkeypatch.setattr("servicekit.consuming.log_ends.TIMEOUT_SECONDS", 2.0)
+
+    def state() -> str:
+        index.take()  # Without events, this only marks the index as caught up.
+        DoubtWatch().run_once(threading.Event())
+        return str(index.ask("없음")["index"]["state"])
+
+    store.start_over()
+    former_doubt = store.doubt()
+    store.start_over()
+    store.end_doubt(former_doubt)
+    assert state() == "building"
+    with pytest.raises(CommandError, match="have not yet found it complete"):
+        rebuild()
+    article, repair = post("서울")
+    publish(repair)
+    silent.clear()
+    assert state() == "building"
+    with worker():
+        wait_for_exactly(index, article.article_id)
+    assert state() == "current"
 
 
 def test_second_concurrent_rebuild_is_rejected(index: Index) -> None:

@@ -10,6 +10,7 @@ counter, so the first here is "2.1". `rebuild` takes a function that makes a pro
 
 import threading
 from datetime import UTC, datetime
+from functools import partial
 from unittest.mock import Mock
 
 import pytest
@@ -23,6 +24,7 @@ from servicekit.consuming.rebuild import RebuildFailed
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.consuming.topics import Topics
 from servicekit.envelope import SOURCES, Envelope, encode
+from servicekit.outbox import log_checks
 from servicekit.projections import rebuild as rebuild_module
 from servicekit.projections import topic_watch
 from servicekit.projections.projecting import DocumentProjection
@@ -41,7 +43,8 @@ def contents(client, name: str, generation: str) -> dict[str, str]:  # type: ign
         key for key in client.scan_iter(f"{prefix}*", count=1000) if key.removeprefix(prefix) not in ("ends", "last-event-ms")
     ]
     texts = {key.removeprefix(prefix): client.get(key) for key in keys}
-    return {key: str(LastRecord.parse(text)[:4]) if key.startswith("last-record:") else text for key, text in texts.items()}
+    last_records = {key: str(LastRecord.parse(text)[:4]) for key, text in texts.items() if text and "last-record:" in key}
+    return texts | last_records
 
 
 @pytest.mark.ci
@@ -262,6 +265,47 @@ def test_incomplete_mark_blocks_a_rebuild_until_a_later_republish_has_ended(kafk
     mark(kafka, topic, marks.INCOMPLETE, minute=1)
     rebuild(kafka.bootstrap_servers, [topic], store, type(diary))
     assert store.live_generation().number == 2
+
+
+@pytest.mark.ci
+def test_log_that_went_back_replaces_nothing_until_every_publisher_has_answered_the_last_doubt(
+    kafka, topic, diary, store, valkey_server, *, settings, monkeypatch
+) -> None:
+    settings.VALKEY_URL = valkey_server.url
+    monkeypatch.setitem(SOURCES, topic, sources := (f"{topic}/one", f"{topic}/other"))
+    partitions, attempt = [(topic, 0)], partial(rebuild, kafka.bootstrap_servers, [topic], store, type(diary))
+
+    def go_back() -> None:
+        store.prepare_rewind(None, Mock())
+
+    def refuses(cause: str, **options) -> None:
+        with pytest.raises(RebuildFailed, match=cause):
+            attempt(**options)
+        assert (diary.events("7"), store.read("article", []).lag_ms(partitions)) == (["deleted"], None)
+
+    def answer(source: str) -> None:
+        log_checks.answer(source, log_checks.pending(source))
+
+    store.merge("article", "7", lambda _: Change({"events": ["deleted"]}))
+    store.mark_ends(partitions)
+    go_back()
+    refuses("has not yet found it complete")
+    answer(sources[0])
+    outdated = log_checks.pending(sources[1])
+    refuses("/other has not yet")
+    go_back()
+    refuses("has not yet")
+    answer(sources[0])
+    log_checks.answer(sources[1], outdated)  # That examination began before the log went back again.
+    refuses("/other has not yet")
+    answer(sources[1])
+    kafka.send(topic, *posts(1))
+    refuses("went back meanwhile", progress=lambda done, total: go_back())
+    refuses("has not yet")
+    for source in sources:
+        answer(source)
+    attempt()
+    assert store.doubt() is None and store.read("article", []).lag_ms(partitions) is not None
 
 
 @pytest.mark.ci

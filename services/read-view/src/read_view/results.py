@@ -41,7 +41,7 @@ class Provenance:
 
     source: str
     age_ms: int | None  # The age of the last event that the projection has applied; None before the first one.
-    lag_ms: int | None  # How long ago the consumer was last at the end of all partitions; None if it never was.
+    lag_ms: int | None  # How long ago the consumer was last at the end of all partitions; None if that is not known.
     evicted_below: int | None = None  # Articles with lower ids may have been evicted; None if none was.
     needs_confirming: bool = False  # Whether the result has articles of a projection that may have missed their deletion.
     # Whether the feed of changes may miss what happens to the articles, before an upgrade's rebuild or with a full Valkey.

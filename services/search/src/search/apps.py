@@ -9,12 +9,19 @@ from servicekit.checks import TAG
 
 if TYPE_CHECKING:
     from servicekit.consuming import GroupConsumer
+    from servicekit.runtime.periodic import Periodic
 
 
 def make_consumer() -> "GroupConsumer":
     from search import indexing
 
     return indexing.make_consumer()
+
+
+def make_doubt_watch() -> "Periodic":
+    from search import doubts
+
+    return doubts.DoubtWatch()
 
 
 def forget_words(began: datetime) -> None:
@@ -36,7 +43,7 @@ def _check_group(**_: Any) -> list[checks.CheckMessage]:
 
 class SearchConfig(ServiceConfig):
     name = "search"
-    worker_components = (make_consumer,)  # Factories of what the background worker runs.
+    worker_components = (make_consumer, make_doubt_watch)  # Factories of what the background worker runs.
     after_purge = (forget_words,)  # Runs after a purge, which erases deleted texts from disk.
 
     def ready(self) -> None:

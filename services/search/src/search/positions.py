@@ -16,6 +16,7 @@ from django.db import connection
 from servicekit.consuming.last_records import LastRecord, to_text
 from servicekit.consuming.positions import NewerShape, Partition, PositionMoved, Progress, Step
 from servicekit.inbox.outages import guarded
+from servicekit.outbox.log_checks import new_doubt
 
 from search.engines import run
 from search.tables import OLDEST_SHAPE, SHAPE, Generation
@@ -29,7 +30,7 @@ def now_ms() -> int:
 
 @dataclass(frozen=True)
 class Freshness:
-    """How current the index is: the time since it last had no lag (None if never), and the share of the log that it has read."""
+    """How current the index is: the time since it last had no lag (None if unknown), and the share of the log it has read."""
 
     age_ms: int | None
     percent: int
@@ -37,6 +38,10 @@ class Freshness:
 
 def _shape(rows: list[dict[str, Any]]) -> int:
     return int(rows[0].get("shape", OLDEST_SHAPE))
+
+
+def _doubt(rows: list[dict[str, Any]]) -> str:
+    return max(str(row.get("doubt", "")) for row in rows)  # The row of a partition that was added later has none.
 
 
 class IndexPositions:
@@ -66,7 +71,7 @@ class IndexPositions:
                 raise NewerShape
             if shape < SHAPE:
                 log.info("rebuilding the index, which has shape %d instead of %d", shape, SHAPE)
-                self.start_over()
+                self.empty(self.doubt())
 
     def has_current_shape(self) -> bool:
         """Whether this release can read the entries. It cannot between an upgrade and the first start of the worker."""
@@ -127,9 +132,24 @@ class IndexPositions:
             self._move(step, "topic_id = %s, first_offset = %s", topic_id, step.next)
 
     def start_over(self) -> None:
+        """Empty the index because the log has changed. That log may lack deletions, so the new index begins with a doubt."""
+        self.empty(new_doubt())
+
+    def empty(self, doubt: str = "") -> None:
         with guarded(), self._generation.engine.writing():
             self._generation.drop()
             self._generation.create()
+            run(f"UPDATE {self._table} SET doubt = %s", [doubt])  # noqa: S608 - fixed names
+
+    def doubt(self) -> str:
+        """Return the id of the doubt whether the log is complete, or an empty string. `freshness` has no age meanwhile."""
+        with guarded():
+            return _doubt(self._rows())
+
+    def end_doubt(self, doubt: str) -> None:
+        """Remove this doubt, and no newer one."""
+        with guarded(), self._generation.engine.writing():
+            run(f"UPDATE {self._table} SET doubt = '' WHERE doubt = %s", [doubt])  # noqa: S608 - fixed names
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
         """Ignore that the consumer has reached these partitions' ends: `note_progress` records that, at most once a second."""
@@ -152,7 +172,7 @@ class IndexPositions:
         done = sum(min(position, end) - first for first, position, end, _ in rows if end > first)
         total = sum(end - first for first, _, end, _ in rows if end > first)
         times = [current_ms for *_, current_ms in rows]
-        if None in times:
+        if None in times or _doubt(stored):
             return Freshness(None, min(99, 100 * done // (total or 1)))
         # `abs` keeps a clock that was set back from making the index look current.
         return Freshness(max(abs(now_ms() - at) for at in times), 100 * done // total if total else 100)

@@ -68,14 +68,21 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
     return result
 
 
+def _require_no_doubt(live: IndexPositions | None) -> None:
+    if live is not None and live.doubt():
+        raise RebuildFailed("the log has changed, and the workers of article and comment have not yet found it complete")
+
+
 def _fill(progress: Callable[[int, int], None], live: IndexPositions | None) -> Rebuilt:
     """Read the log into NEXT, and store the offsets reached. Fail if the log lacks data, or ends before `live`'s offsets."""
     servers, indexing = settings.KAFKA_BOOTSTRAP_SERVERS, Indexing(NEXT)
     # The topic ids are fetched first, so that the consumer notices if a topic is replaced during the rebuild.
     topics = Topics(servers, "rebuild").describe(TOPICS)
     filling = Filling(indexing, progress)  # Reads without a consumer group. Its `coverages` say which partitions are complete.
+    _require_no_doubt(live)
     result = filling.run(servers, TOPICS)
     require_complete(servers, filling.coverages, live)
+    _require_no_doubt(live)  # An index that has started over meanwhile has lost the offsets that were just checked.
     for _ in range(PASSES_MAX):
         began_ms, records_before = now_ms(), result.records
         result = filling.run(servers, TOPICS)

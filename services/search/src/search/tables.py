@@ -3,6 +3,7 @@
 One set of these tables is a generation. Readers and the consumer always use LIVE. A rebuild fills NEXT, and renames it.
 The replaced generation is FORMER until it is dropped. An entry is the copy of an article or comment, and its `place` is its
 number in the full-text index of terms. A position row has the offsets of one partition (`number`), and when it last had no lag.
+Its `doubt` is not empty while the log may lack events (see `doubts`).
 """
 
 from dataclasses import dataclass
@@ -30,7 +31,8 @@ _ENTRY = f"""
 _POSITION = """
     topic text NOT NULL, number integer NOT NULL, topic_id text NOT NULL DEFAULT '',
     first_offset bigint NOT NULL DEFAULT 0, next_offset bigint NOT NULL DEFAULT 0, end_offset bigint NOT NULL DEFAULT 0,
-    current_ms bigint, last_record text NOT NULL DEFAULT '', shape integer NOT NULL DEFAULT {shape}, PRIMARY KEY (topic, number)
+    current_ms bigint, last_record text NOT NULL DEFAULT '', doubt text NOT NULL DEFAULT '',
+    shape integer NOT NULL DEFAULT {shape}, PRIMARY KEY (topic, number)
 """
 
 

@@ -79,7 +79,7 @@ class GenerationKeys:
         self.pattern = f"{self._prefix}:*"
         self.last_event_ms = f"{self._prefix}:last-event-ms"
         self.ends = f"{self._prefix}:ends"  # A hash that says when the consumer was last at the end of each partition.
-        self.rewound = f"{self._prefix}:rewound"  # A flag that says that a log went back, so that a rebuild is due.
+        self.rewound = f"{self._prefix}:rewound"  # The id of a doubt: a log went back, so a rebuild is due.
 
     def document(self, kind: str, aggregate_id: str) -> DocumentKeys:
         def key(part: str) -> str:

@@ -129,7 +129,7 @@ end
 -- The client parses one string much faster than a reply of many parts, or than documents that are nested in JSON strings.
 local answer = {cjson.encode({
     label, redis.call('GET', prefix .. 'last-event-ms'), redis.call('HGETALL', prefix .. 'ends'), total, ids, scores,
-    texts('event', ask.kind, ids), wanted, redis.call('MGET', prefix .. 'cutoff:' .. ask.kind, ask.full),
+    texts('event', ask.kind, ids), wanted, redis.call('MGET', prefix .. 'cutoff:' .. ask.kind, ask.full, prefix .. 'rewound'),
     entries, ask.extra_key and redis.call('GET', ask.extra_key) or false,
 })}
 local columns = {documents}
@@ -228,6 +228,7 @@ class ReadResult:
     # Whether Valkey is full although nothing more can be evicted, so that the projection may be standing still.
     is_full: bool = False
     extra: str | None = None  # The value of the read's `extra_key`, if that exists.
+    is_rewound: bool = False  # Whether a log went back, so that the projection may differ from it until its rebuild.
 
     def age_ms(self) -> int | None:
         """Return how long ago the last applied event happened, or None if there was none."""
@@ -238,8 +239,11 @@ class ReadResult:
         return all(partition in self.ends_ms and partition[0] not in self.unread_topics for partition in partitions)
 
     def lag_ms(self, partitions: Sequence[Partition]) -> int | None:
-        """Return how long ago the projection last had all events of these partitions' topics, or None if it never had."""
-        if not self.has_seen_end(partitions):
+        """Return how long ago the projection last had all events of these partitions' topics, or None if that is unknown.
+
+        It is unknown until the consumer has reached their ends, and from a log's going back until the rebuild.
+        """
+        if self.is_rewound or not self.has_seen_end(partitions):
             return None
         topics = {topic for topic, _ in partitions}
         return _since(min(moment for (topic, _), moment in self.ends_ms.items() if topic in topics))
@@ -305,7 +309,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
     """
     header_text, *texts = answer.split(SEPARATOR)
     header = _HEADER_JSON.decode(header_text)  # A missing value is false or an empty string.
-    label, last_event_ms, ends, total, ids, scores, events, page_size, (cutoff, full), entries, extra = header
+    label, last_event_ms, ends, total, ids, scores, events, page_size, (cutoff, full, rewound), entries, extra = header
     count = len(ids)
     values = iter(parse(texts))  # Consecutive columns with `count` values each.
     documents = list(islice(values, count))
@@ -331,6 +335,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         cutoff=Cutoff.parse(cutoff),
         is_full=bool(full),
         extra=extra or None,
+        is_rewound=bool(rewound),
     )
 
 

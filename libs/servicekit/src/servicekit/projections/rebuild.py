@@ -2,7 +2,8 @@
 
 The live generation keeps being read and updated meanwhile. After the switch, the consumer finds the positions of the new
 generation and continues from them. A worker starts a rebuild by itself if the stored documents have an older shape (format
-version) than its release writes, or if a log went back. A republish is a service publishing its whole state again.
+version) than its release writes, or if a log went back. The live generation may then be the only one that knows of a deletion,
+so it stays until the publishers have found the log complete. A republish is a service publishing its whole state again.
 """
 
 import logging
@@ -18,7 +19,8 @@ from servicekit.consuming.log_ends import TopicMissing
 from servicekit.consuming.positions import DependencyDown, NewerShape, PositionMoved, Projection, StoreBroken
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
 from servicekit.consuming.topics import Topics
-from servicekit.envelope import NewerVersion
+from servicekit.envelope import SOURCES, NewerVersion
+from servicekit.outbox import log_checks
 from servicekit.projections.errors import guarded
 from servicekit.projections.projecting import DocumentProjection, configured_projection, live_store
 from servicekit.projections.store import ProjectionStore
@@ -61,12 +63,18 @@ def rebuild(
     with live.rebuild_lock(LOCK_SECONDS, WAIT_SECONDS if is_republished else 0) as lock:
         if lock is None:
             raise RebuildFailed("another rebuild is running")
+        doubt = live.doubt()
+        if not is_republished and (silent := _unanswered(topics, doubt)):
+            raise RebuildFailed(f"the log went back, and the worker of {silent[0]} has not yet found it complete")
         new_store = live.next_generation(lock)
         try:
             filling = Filling(make_projection(new_store), progress, stop, lock.reacquire)
             result = filling.run(bootstrap_servers, topics)
             replaced = replaced_topics(Topics(bootstrap_servers, "rebuild").describe(topics), live)
             require_complete(bootstrap_servers, filling.coverages, None if is_republished else live, replaced)
+            # A rewind resets the positions that were just checked, but it stores its doubt first.
+            if not is_republished and live.doubt() != doubt:
+                raise RebuildFailed("the log went back meanwhile")
         except Exception as error:
             # After a lost lock or a moved position, another rebuild may be writing to this generation, so do not clear it.
             if not isinstance(error, LockError | PositionMoved):
@@ -79,6 +87,11 @@ def rebuild(
         new_store.swap()
         live.clear_others(lock)
         return result
+
+
+def _unanswered(topics: Sequence[str], doubt: str | None) -> list[str]:
+    """Return the publishers that have not found the log complete since it went back. A topic without `SOURCES` has none."""
+    return log_checks.ask((source for topic in topics for source in SOURCES.get(topic, ())), doubt) if doubt else []
 
 
 class Renewal:
@@ -99,7 +112,7 @@ class Renewal:
                 if not is_tidy:
                     self._renew_shape(stop)
                     is_tidy = True
-                if not stop.wait(CHECK_SECONDS) and self._is_rewound():
+                if not stop.wait(CHECK_SECONDS) and self._is_due():
                     self._rebuild("may have events that the log has lost", stop)
                 failures = 0
             except NewerShape:
@@ -119,9 +132,11 @@ class Renewal:
         else:
             self._rebuild("has an older shape", stop)
 
-    def _is_rewound(self) -> bool:
+    def _is_due(self) -> bool:
+        """Return whether a log went back and is complete now. The publishers report a fault that keeps it incomplete."""
         with suppress(DependencyDown):  # The consumer already reports outages.
-            return self._store.is_rewound()
+            doubt = self._store.doubt()
+            return doubt is not None and not _unanswered(self._projection.topics, doubt)
         return False
 
     def _rebuild(self, fault: str, stop: threading.Event) -> None:

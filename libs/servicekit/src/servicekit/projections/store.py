@@ -21,6 +21,7 @@ from redis.lock import Lock
 
 from servicekit.consuming.last_records import LastRecord
 from servicekit.consuming.positions import NewerShape, Partition, Step
+from servicekit.outbox.log_checks import new_doubt
 from servicekit.projections.documents import Change, Decide, DocumentFormat, Tell
 from servicekit.projections.entries import Needs
 from servicekit.projections.errors import guarded
@@ -103,7 +104,7 @@ class ProjectionStore:
     def prepare_rewind(self, last: LastRecord | None, offset_at: Callable[[datetime], int]) -> int:
         """Have the whole partition read again, and ask for a rebuild, because only that removes the effects of lost events."""
         with guarded():
-            self._client.set(self._generations.current_keys().rewound, 1)
+            self._client.set(self._generations.current_keys().rewound, new_doubt())
         return 0
 
     @waits_for_eviction
@@ -211,10 +212,10 @@ class ProjectionStore:
         """Return whether the live generation has at least this release's shape, so that it needs no rebuild."""
         return self.live_generation().shape >= self._format.shape
 
-    def is_rewound(self) -> bool:
-        """Return whether a log has gone back since this generation was built, so that it needs a rebuild."""
+    def doubt(self) -> str | None:
+        """Return an id for the last time that a log went back under this generation, which then needs a rebuild, or None."""
         with guarded():
-            return bool(self._client.exists(self._generations.current_keys().rewound))
+            return cast("str | None", self._client.get(self._generations.current_keys().rewound))
 
     @contextmanager
     def rebuild_lock(self, seconds: float, wait_seconds: float = 0) -> Iterator[Lock | None]:

@@ -6,9 +6,9 @@ from confluent_kafka import KafkaException
 from tinykraft_wire.client.closing import close_consumer
 
 from servicekit.consuming import log_ends
+from servicekit.consuming.positions import Positions
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.projections.projecting import configured_projection, live_store
-from servicekit.projections.store import ProjectionStore
 from servicekit.runtime import project
 from servicekit.runtime.outages import is_permanent
 from servicekit.waiting import wait_until
@@ -19,7 +19,7 @@ def make_consumer() -> GroupConsumer:
     return GroupConsumer(project.bootstrap_servers(), projection.group_name, projection.topics, projection.into(live_store()))
 
 
-def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStore) -> bool:
+def is_read(bootstrap_servers: str, topics: Sequence[str], store: Positions) -> bool:
     """Return whether the projection has applied all events that were in the log when this call began.
 
     It waits up to `log_ends.TIMEOUT_SECONDS` for the consumer to get there, and returns False if the end offsets are not

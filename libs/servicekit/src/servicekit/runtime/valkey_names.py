@@ -18,6 +18,7 @@ RECENT_CHANGE = "changed:{subject}"  # All services share these keys.
 RELAY_CHANNEL = "outbox:{service}"
 WORK_CHANNEL = "work:{service}"
 OUTBOX_WATERMARK = "{service}:outbox-watermark"
+LOG_CHECKS = "log-checks:{source}"
 
 # A projection has the name of its service. `servicekit.projections.keys` lays out the keys of a generation.
 PROJECTION_GENERATION = "{projection}:{generation}"

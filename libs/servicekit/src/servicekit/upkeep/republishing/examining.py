@@ -70,6 +70,8 @@ class Examiner:
         self._confirmed: dict[Partition, tuple[int, int]] = {}
         self.topic_ids: dict[Partition, str] = {}  # The id of each partition's topic at the last examination.
         self.ranges: dict[Partition, range] = {}  # The range of each partition's offsets at the last examination.
+        # Whether the last examination has seen every sent event. If a broker lags, it finds no fault but proves nothing.
+        self.has_seen_all = False
 
     @property
     def _consumer(self) -> Consumer:
@@ -88,6 +90,7 @@ class Examiner:
 
         Raises TopicMissing if a topic does not exist, and KafkaException or DatabaseError in an outage.
         """
+        self.has_seen_all = False
         # Read the positions before the log, so that an intact log has everything that they refer to.
         standing, positions = position_table.standing(), position_table.positions()
         try:
@@ -105,6 +108,7 @@ class Examiner:
             for (topic, number), offsets in ranges.items():
                 if offsets.start > positions[topic, number].covered:
                     raise Found(Fault.CUT_LOG, f"{topic}-{number} begins at offset {offsets.start}")
+            self.has_seen_all = all(positions[partition].sent <= offsets.stop for partition, offsets in ranges.items())
         except Found as found:
             position_table.notice(standing, found.fault, str(found))
         position_table.note_examined(standing)

@@ -5,11 +5,14 @@ It repairs a log that lacks events, by a republish. A database that lacks events
 Such a fault is only a warning in /readyz: the worker stays ready, and writes go on. An INCOMPLETE mark (a special record) is also
 written to every partition, so that no consumer rebuilds its read model from that Kafka log. The `Examiner` does the comparison
 and records the fault in the database. The worker calls `run` in a thread, and `problem` and `warning` for each /readyz request.
+
+A read model that has seen the log go back asks for an examination through `log_checks`, and is answered once there is no fault.
 """
 
 import logging
 import threading
 import time
+from collections.abc import Mapping
 from contextlib import closing
 
 from confluent_kafka import KafkaException
@@ -17,7 +20,7 @@ from django.db import Error, close_old_connections
 
 from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing
-from servicekit.outbox import position_table, repair_lease, tasks
+from servicekit.outbox import log_checks, position_table, repair_lease, tasks
 from servicekit.outbox.faults import SHORT_LOG, Fault
 from servicekit.outbox.sending.relay import make_producer
 from servicekit.runtime.outages import is_permanent, log_failure
@@ -61,7 +64,8 @@ class LogWatch:
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
             try:
-                # Create new Kafka clients after an error, since the old ones may have cached leaders and epochs of a lost log.
+                doubts = log_checks.pending(self._publisher.source)
+                # After an error or a new doubt, use new Kafka clients. The old ones may know leaders and epochs of a lost log.
                 with closing(Examiner(self._publisher)) as examiner:
                     while not stop.is_set():
                         close_old_connections()
@@ -69,20 +73,30 @@ class LogWatch:
                         if self.check(examiner):  # an unfinished examination continues without a pause
                             if self._warning is not None and self.repair(stop):
                                 break  # The next examination ends the warning at once, with new clients.
+                            if self._warning is None and examiner.has_seen_all:
+                                log_checks.answer(self._publisher.source, doubts)
                             if examiner.ranges == previous_ranges and self._warning is None:
                                 examiner.close()
-                            self._pause(stop, is_idle=self._warning is None)
+                            if self._pause(stop, doubts, is_idle=self._warning is None):
+                                break
             except (KafkaException, TopicMissing, Error) as error:
                 log_failure(log, error, "the log was not compared with the database", level=logging.DEBUG)
                 self._problem = str(error) if is_permanent(error) else None
                 stop.wait(INTERVAL_SECONDS)
 
-    def _pause(self, stop: threading.Event, *, is_idle: bool) -> None:
-        """Wait for INTERVAL_SECONDS. If idle, wait on until /readyz is requested or IDLE_INTERVAL_SECONDS have passed."""
+    def _pause(self, stop: threading.Event, doubts: Mapping[str, str], *, is_idle: bool) -> bool:
+        """Wait for INTERVAL_SECONDS. If idle, wait on until /readyz is requested or IDLE_INTERVAL_SECONDS have passed.
+
+        A doubt that is not among `doubts` ends the wait too. Return whether there is one.
+        """
         until = time.monotonic() + IDLE_INTERVAL_SECONDS
-        while not stop.wait(INTERVAL_SECONDS) and is_idle and not self._health_was_checked and time.monotonic() < until:
-            pass
+        while not stop.wait(INTERVAL_SECONDS):
+            if log_checks.pending(self._publisher.source).items() - doubts.items():
+                return True
+            if not is_idle or self._health_was_checked or time.monotonic() >= until:
+                break
         self._health_was_checked = False
+        return False
 
     def repair(self, stop: threading.Event) -> bool:
         """Republish if the recorded fault is a short log and no other process is repairing it. Return whether that was tried."""
