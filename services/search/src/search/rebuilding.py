@@ -10,6 +10,7 @@ from contextlib import contextmanager
 
 from django.conf import settings
 from servicekit.consuming.log_ends import TopicMissing
+from servicekit.consuming.marks import REMEDY
 from servicekit.consuming.positions import Progress, Step
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
 from servicekit.consuming.runner import BATCH
@@ -70,7 +71,8 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
 
 def _require_no_doubt(live: IndexPositions | None) -> None:
     if live is not None and live.doubt():
-        raise RebuildFailed("the log has changed, and the workers of article and comment have not yet found it complete")
+        cause = "the log has changed, and the workers of article and comment have not yet found it complete"
+        raise RebuildFailed(f"{cause}. If they run and this lasts, {REMEDY}")
 
 
 def _fill(progress: Callable[[int, int], None], live: IndexPositions | None) -> Rebuilt:

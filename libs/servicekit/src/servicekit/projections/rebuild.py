@@ -16,6 +16,7 @@ from django.conf import settings
 from redis.exceptions import LockError
 
 from servicekit.consuming.log_ends import TopicMissing
+from servicekit.consuming.marks import REMEDY
 from servicekit.consuming.positions import DependencyDown, NewerShape, PositionMoved, Projection, StoreBroken
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
 from servicekit.consuming.topics import Topics
@@ -65,7 +66,8 @@ def rebuild(
             raise RebuildFailed("another rebuild is running")
         doubt = live.doubt()
         if not is_republished and (silent := _unanswered(topics, doubt)):
-            raise RebuildFailed(f"the log went back, and the worker of {silent[0]} has not yet found it complete")
+            cause = f"the log went back, and the worker of {silent[0]} has not yet found it complete"
+            raise RebuildFailed(f"{cause}. If that worker runs and this lasts, {REMEDY}")
         new_store = live.next_generation(lock)
         try:
             filling = Filling(make_projection(new_store), progress, stop, lock.reacquire)
