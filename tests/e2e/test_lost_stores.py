@@ -132,7 +132,8 @@ def test_lost_or_outdated_store_is_reported_and_repaired(
     if stores not in DATABASES:
         assert after == before
     for name in ("read-view", "popular"):
-        assert rebuild(board, name).returncode == 0
+        # It is refused until the publishers have found the log complete, and while the worker's own rebuild runs.
+        wait_until(lambda name=name: rebuild(board, name).returncode == 0, f"a rebuild of {name}")
     assert shown(board) == after
 
 

@@ -43,7 +43,7 @@ def contents(client, name: str, generation: str) -> dict[str, str]:  # type: ign
         key for key in client.scan_iter(f"{prefix}*", count=1000) if key.removeprefix(prefix) not in ("ends", "last-event-ms")
     ]
     texts = {key.removeprefix(prefix): client.get(key) for key in keys}
-    last_records = {key: str(LastRecord.parse(text)[:4]) for key, text in texts.items() if text and "last-record:" in key}
+    last_records = {key: str(LastRecord.parse(text)[:3]) for key, text in texts.items() if text and "last-record:" in key}
     return texts | last_records
 
 

@@ -198,7 +198,7 @@ def test_only_the_callers_own_id_is_accepted_even_from_staff() -> None:
 def test_a_process_that_has_never_read_the_revocations_accepts_only_webs_own_tokens(
     stored: exceptions.ConnectionError | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    valkey, now = Mock(get=Mock(side_effect=[stored, b"{}", stored])), int(time.time())
+    valkey, now = Mock(eval=Mock(side_effect=[stored, b"{}", stored])), int(time.time())
     monkeypatch.setattr(revocations, "_client", lambda url: valkey)
     monkeypatch.setattr(revocations, "threading", Mock())
     monkeypatch.setenv("VALKEY_URL", "redis://127.0.0.1:1/0")
