@@ -12,12 +12,10 @@ import pytest
 from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 from repeats import soak_after
-from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
 
 OVERRIDES = {
-    **WITHOUT_FSYNC,  # Our fixtures set it, so Kafka must too: DescribeConfigs shows where a value comes from.
     "group.initial.rebalance.delay.ms": "0",
     "group.min.session.timeout.ms": "3000",
     "offsets.topic.num.partitions": "5",

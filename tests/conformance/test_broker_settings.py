@@ -81,12 +81,6 @@ def test_every_setting_has_kafkas_type_flags_and_nullability(raw: Raw) -> None:
             assert (entry.value is None) == (entry.synonyms == []) == bool(null), name
 
 
-def test_only_our_broker_fsyncs_by_default(raw: Raw, target: Target) -> None:
-    """This difference is deliberate (docs/adr/0004). The last synonym is the built-in default."""
-    default = describe(raw, BROKER_1)["log.flush.interval.messages"].synonyms[-1]
-    assert (default.source, default.value) == (ConfigSource.DEFAULT, "1" if target.name == "ours" else str(2**63 - 1))
-
-
 @pytest.mark.parametrize("broker", [BROKER_1, ALL_BROKERS], ids=["one broker", "all brokers"])
 def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, broker: str) -> None:
     current, values, shown = describe(raw, BROKER_1), {}, {}

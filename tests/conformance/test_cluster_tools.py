@@ -17,7 +17,6 @@ from typing import Protocol
 import pytest
 from peers.apache_kafka import ApacheKafka, tool
 from repeats import soak_after
-from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.testing import Cluster
 from waiting import wait_until
 
@@ -28,7 +27,6 @@ from .test_confluent_kafka import eventually
 pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
 IDS = (1, 2, 3)
 SETTINGS = {
-    **WITHOUT_FSYNC,  # Our test brokers set it, so Kafka must too: the tools show it.
     "offsets.topic.num.partitions": "5",
     "default.replication.factor": "3",
     "min.insync.replicas": "2",
@@ -109,8 +107,7 @@ def asked(name: str, *arguments: str) -> list[str]:
 
 def test_topics_tool_describes_replicated_partitions(three: Three) -> None:
     topic, *partitions = three.describe()
-    *words, configs = topic.split()
-    assert words == [
+    assert topic.split() == [
         "Topic:",
         TOPIC,
         "PartitionCount:",
@@ -118,8 +115,8 @@ def test_topics_tool_describes_replicated_partitions(three: Three) -> None:
         "ReplicationFactor:",
         "3",
         "Configs:",
+        "min.insync.replicas=2",
     ]
-    assert set(configs.split(",")) == {"min.insync.replicas=2", f"flush.messages={2**63 - 1}"}
     assert [line.split(" Isr:")[0] for line in partitions] == [
         f"Topic: {TOPIC} Partition: {index} Leader: {replicas[0]} Replicas: {replicas}"
         for index, replicas in enumerate(("1,2,3", "2,3,1", "3,1,2"))

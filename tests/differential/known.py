@@ -76,12 +76,6 @@ KNOWN = (
         "Set `request.strict.enable=true`.",
     ),
     Known(
-        "The built-in default of `flush.messages` is 1, and test brokers set Kafka's value as a static setting.",
-        "That value is its built-in default.",
-        kinds=("DescribeConfigs * for flush.messages", "CreateTopics * for flush.messages"),
-        reason="It is deliberate (ADR 0004). Both brokers of a test behave alike, and only name other sources for the value.",
-    ),
-    Known(
         "With one broker, a new topic is known at once.",
         "Metadata may lag.",
         '`fail("Metadata", "UNKNOWN_TOPIC_OR_PARTITION", topic=topic, times=3)`',

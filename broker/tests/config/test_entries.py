@@ -6,6 +6,7 @@ start. Dynamic ones are set at run time, for this broker (`own`) or for all brok
 
 import pytest
 from tinykraft.config import BrokerConfig
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.config.entries import (
     ConfigEntry,
     ConfigSource,
@@ -103,3 +104,17 @@ def test_cluster_entries_list_only_cluster_wide_dynamic_settings() -> None:
     assert cluster_entries(BROKER, NO_DYNAMIC) == []
     (entry,) = cluster_entries(BROKER, DynamicSettings(own={"message.max.bytes": "5"}, cluster={"log.retention.ms": "9"}))
     assert (entry.name, entry.value, entry.source) == ("log.retention.ms", "9", ConfigSource.DYNAMIC_DEFAULT_BROKER)
+
+
+@pytest.mark.parametrize(
+    ("given", "value", "sources"),
+    [
+        ({}, "1", [ConfigSource.DEFAULT]),
+        (WITHOUT_FSYNC, str(2**63 - 1), [ConfigSource.STATIC_BROKER, ConfigSource.DEFAULT]),
+        (WITHOUT_FSYNC | {"request.strict.enable": "true"}, str(2**63 - 1), [ConfigSource.DEFAULT]),
+    ],
+    ids=["our default", "turned off", "a test broker"],
+)
+def test_only_a_test_broker_shows_kafkas_default_of_fsync_as_its_own(given, value, sources):
+    entry = find(topic_entries(BrokerConfig(SHIPPED | given), {}, NO_DYNAMIC), "flush.messages")
+    assert (entry.value, [synonym.source for synonym in entry.synonyms]) == (value, sources)

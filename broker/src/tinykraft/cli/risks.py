@@ -20,6 +20,7 @@ from tinykraft.cli.client.reassignments import Move, Moves, by_topic, partition_
 from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.failures import Failure, check, meaning
 from tinykraft.config import BrokerConfig, ConfigError, TopicConfig
+from tinykraft.config.definitions import WITHOUT_FSYNC
 from tinykraft.config.entries import ConfigSource
 from tinykraft.config.sources import SHIPPED
 from tinykraft.controller import risks
@@ -62,7 +63,9 @@ def running_racks(cluster: Cluster) -> dict[int, str | None]:
 
 def topic_config(layers: Layers) -> TopicConfig:
     dynamic = layers.get(ConfigSource.DYNAMIC_DEFAULT_BROKER, {}) | layers.get(ConfigSource.DYNAMIC_BROKER, {})
-    static = _broker_config(frozenset(layers.get(ConfigSource.STATIC_BROKER, {}).items()))
+    # Apache Kafka's built-in defaults are ours, except for that of fsync.
+    defaults = dict(layers.get(ConfigSource.DEFAULT, {}).items() & WITHOUT_FSYNC.items())
+    static = _broker_config(frozenset((defaults | layers.get(ConfigSource.STATIC_BROKER, {})).items()))
     return TopicConfig(static, layers.get(ConfigSource.TOPIC, {}), dynamic)
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
 from tinykraft.config.broker import BrokerConfig
-from tinykraft.config.definitions import BY_NAME, TEST_SETTINGS, TOPIC_SETTINGS
+from tinykraft.config.definitions import BY_NAME, TEST_SETTINGS, TOPIC_SETTINGS, WITHOUT_FSYNC
 from tinykraft.config.dynamic import definition, is_dynamic
 from tinykraft.config.groups import GROUP_SETTINGS
 from tinykraft.config.later import LATER, THROTTLES, base_name
@@ -136,8 +136,11 @@ def _broker_synonyms(broker: BrokerConfig, setting: Setting, dynamic: DynamicSet
 
 
 def _static_synonyms(broker: BrokerConfig, setting: Setting) -> list[Synonym]:
-    found = []
-    if (given := broker.given_text(setting.name)) is not None:
+    found, given = [], broker.given_text(setting.name)
+    # A test broker stands in for Apache Kafka, whose default this is. As a static setting, tools would list it with every topic.
+    if (setting.name, given) in WITHOUT_FSYNC.items() and broker.value("request.strict.enable"):
+        return [Synonym(setting.name, given, ConfigSource.DEFAULT)]
+    if given is not None:
         found.append(Synonym(setting.name, given, ConfigSource.STATIC_BROKER))
     if (default := _default_text(setting)) is not None:
         found.append(Synonym(setting.name, default, ConfigSource.DEFAULT))

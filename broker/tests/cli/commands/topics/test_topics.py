@@ -12,8 +12,7 @@ def test_topic_is_created_listed_described_altered_and_deleted(run: Run, fresh: 
     assert (created.status, created.out, created.err) == (0, f"Created topic {name}.\n", "")
     assert name in run("topics", "--list").lines
     described = run("topics", "--describe", "--topic", name).lines
-    configs = f"flush.messages={2**63 - 1},min.insync.replicas=1,retention.ms=1000"
-    assert f"PartitionCount: 2 ReplicationFactor: 1 Configs: {configs}" in described[0]
+    assert "PartitionCount: 2 ReplicationFactor: 1 Configs: min.insync.replicas=1,retention.ms=1000" in described[0]
     assert run("topics", "--alter", "--topic", name, "--partitions", "5").status == 0
     assert "PartitionCount: 5" in run("topics", "--describe", "--topic", name).lines[0]
     assert run("topics", "--delete", "--topic", name).status == 0

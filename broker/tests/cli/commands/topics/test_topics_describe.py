@@ -18,14 +18,12 @@ from ...conftest import MakeTopic, Run
 # The options that filter partitions.
 REPORTS = ("unavailable_partitions", "under_replicated_partitions", "under_min_isr_partitions", "at_min_isr_partitions")
 
-OF_THE_BROKER = f"flush.messages={2**63 - 1},min.insync.replicas=1"  # What every topic inherits from a test broker.
-
 
 def test_describe_prints_a_line_for_the_topic_and_for_each_partition(run: Run, make_topic: MakeTopic) -> None:
     name = make_topic(2)
     topic, *partitions = run("topics", "--describe", "--topic", name).out.splitlines()
     assert topic.startswith(f"Topic: {name}\tTopicId: ")
-    assert topic.endswith(f"\tPartitionCount: 2\tReplicationFactor: 1\tConfigs: {OF_THE_BROKER}")
+    assert topic.endswith("\tPartitionCount: 2\tReplicationFactor: 1\tConfigs: min.insync.replicas=1")
     assert partitions == [
         f"\tTopic: {name}\tPartition: {index}\tLeader: 1\tReplicas: 1\tIsr: 1\tElr: \tLastKnownElr: " for index in (0, 1)
     ]
@@ -36,7 +34,7 @@ def test_only_non_default_settings_are_shown(run: Run, make_topic: MakeTopic) ->
     plain, own = make_topic(1), make_topic(1, "--config", "segment.bytes=1048576")
     lines = run("topics", "--describe", "--topics-with-overrides", "--topic", f"{plain}|{own}").lines
     shown = {line.split()[1]: line.rpartition("Configs: ")[2] for line in lines}
-    assert shown == {plain: OF_THE_BROKER, own: f"{OF_THE_BROKER},segment.bytes=1048576"}
+    assert shown == {plain: "min.insync.replicas=1", own: "min.insync.replicas=1,segment.bytes=1048576"}
 
 
 def test_describe_follows_the_cursor_across_responses(run: Run, make_topic: MakeTopic, monkeypatch: pytest.MonkeyPatch) -> None:
