@@ -59,6 +59,18 @@ def test_short_log_gets_the_lost_changes_and_the_decision_with_its_id(stores: St
     assert last[int(decision.subject)].id == decision.id
 
 
+def test_marks_of_a_fault_have_no_producer_id(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The cluster may have given that id to the running relay before it went back, and would then drop a mark as a duplicate."""
+    factories = {module: Mock(wraps=module.make_producer) for module in (watch, run)}
+    for module, factory in factories.items():
+        monkeypatch.setattr(module, "make_producer", factory)
+    lose_a_post(stores)
+    assert stores.repair()
+    assert stores.lacks() == []
+    for factory in factories.values():
+        assert {call.args[0]["enable.idempotence"] for call in factory.call_args_list} == {False}
+
+
 def test_doubt_of_a_read_model_is_answered_only_for_a_complete_log(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     def is_answered() -> bool:
         """Run the watch up to its first pause, without a repair."""

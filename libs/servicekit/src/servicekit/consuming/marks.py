@@ -21,6 +21,9 @@ from servicekit.envelope import CONTENT_TYPE, SOURCES, BadEvent, Envelope, Unkno
 BEGAN, ENDED, INCOMPLETE = TYPES = ("log.republish-began", "log.republish-ended", "log.incomplete")
 REMEDY = "run `board republish`"
 FLUSH_SECONDS = 30.0
+# A cluster that went back gives out producer ids again which running producers still use. It could then acknowledge a mark as
+# the duplicate of another producer's batch, and drop it. So the marks of a fault are sent without an id. Repeats do no harm.
+WITHOUT_PRODUCER_ID = {"enable.idempotence": False}
 
 
 def write(producer: Producer, partitions: Iterable[Partition], mark: Envelope) -> dict[Partition, int]:

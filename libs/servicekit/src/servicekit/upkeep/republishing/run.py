@@ -158,7 +158,7 @@ class _Run:
         self._only = only  # the partitions to republish, or None for all
         self._lease = lease  # held if the run repairs a fault
         self._result = Result(publisher.source, now())
-        self._producer = make_producer()
+        self._producer = make_producer() if lease is None else make_producer(marks.WITHOUT_PRODUCER_ID)
         self._done = self._total = 0
 
     def run(self, standing: LogStanding, consumed: bulk.Consumed | None) -> Result:

@@ -137,7 +137,7 @@ class LogWatch:
                 mark = marks.make(
                     marks.INCOMPLETE, self._publisher.source, standing.noticed_at, reason=position_table.cause(standing)
                 )
-                marks.write(make_producer(), examiner.topic_ids, mark)
+                marks.write(make_producer(marks.WITHOUT_PRODUCER_ID), examiner.topic_ids, mark)
                 self._marked = incident
         self._problem = None
         return is_done
