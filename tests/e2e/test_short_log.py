@@ -66,7 +66,6 @@ def assert_repaired(board: EmbeddedBoard, new: str) -> None:
     assert repairs(board) == Counter(PUBLISHERS)
 
 
-@pytest.mark.ci
 def test_changes_that_no_consumer_had_read_arrive_after_a_start(tmp_path: Path) -> None:
     expect_lost_data()
     with embedded_board(tmp_path / "data", brokers=1) as board:

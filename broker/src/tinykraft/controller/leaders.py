@@ -148,7 +148,7 @@ def election_warnings(records: Iterable[Record], context: DecisionContext) -> li
     """Return the log lines about the unclean elections among these records. `context` precedes the records.
 
     An election that may discard records gets its own line. Elections of the most complete replica share one, since they follow
-    every `kill -9` of a last replica. A power cut looks the same but can lose records, so that line ends with a caveat.
+    every `kill -9` of a last replica. A power cut without fsync looks the same but can lose records, hence the caveat.
     """
     lines, resumed = [], []
     for topic, index, leader in _unclean(records, context):
@@ -161,7 +161,7 @@ def election_warnings(records: Iterable[Record], context: DecisionContext) -> li
         more = f" and {len(resumed) - LOGGED_PARTITIONS_MAX} more" if len(resumed) > LOGGED_PARTITIONS_MAX else ""
         lines.append(
             f"resuming {named}{more} from the most complete replica after an unclean shutdown; "
-            "all committed records are kept, unless a machine or a disk failed too"
+            "all committed records are kept, unless a disk failed, or the power while fsync was off"
         )
     return lines
 
