@@ -109,9 +109,8 @@ services:
     build: { context: ../.., target: valkey, tags: ["board${BOARD_NUMBER:-}/valkey:1.4.0"] }
     image: board${BOARD_NUMBER:-}/valkey
     restart: unless-stopped
-    # The image's docker-entrypoint.sh changes from root to Valkey's user.
     command: >-
-      sh /secrets/scripts/repair-aof.sh docker-entrypoint.sh
+      sh /secrets/scripts/repair-aof.sh
       valkey-server /secrets/valkey.conf --appendonly yes --appendfsync everysec
       --maxmemory ${BOARD_VALKEY_MAXMEMORY:-1gb} --maxmemory-policy noeviction --save "" --hz 2 --protected-mode no
     environment: { BOARD_SECURE: "${BOARD_SECURE:-}" }

@@ -85,3 +85,13 @@ def test_a_server_that_is_a_wrapper_script_does_not_prevent_the_repair(tmp_path:
     file.write_bytes(A + ZEROS)
     valkey_repair.repair(tmp_path, str(wrapper))
     assert file.read_bytes() == A
+
+
+def test_the_script_starts_valkey_through_the_images_entry_point(tmp_path: Path) -> None:
+    """Otherwise the official image would run Valkey as root."""
+    entry_point = tmp_path / "docker-entrypoint.sh"
+    entry_point.write_text('#!/bin/sh\necho "entered with $*"\n')
+    entry_point.chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    assert subprocess.check_output(["sh", SCRIPT, "server", "-x"], cwd=tmp_path, env=environment) == b"entered with server -x\n"
+    assert subprocess.check_output(["sh", SCRIPT], cwd=tmp_path, env=environment) == b""

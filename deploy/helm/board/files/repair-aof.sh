@@ -15,4 +15,6 @@ for file in $(printf '%s\n' appendonlydir/*.incr.aof | sort -t . -k 3n); do
         [ "$(wc -c <"$file")" = "$size" ] || is_cut=yes
     fi
 done
-exec "$@"
+# The official image's entry point changes from root to Valkey's user. Other images may have none.
+# shellcheck disable=SC2046
+[ $# = 0 ] || exec $(command -v docker-entrypoint.sh) "$@"
