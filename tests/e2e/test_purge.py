@@ -149,7 +149,7 @@ def somebody_writes(board: EmbeddedBoard) -> Iterator[list[int]]:
 def assert_erased(board: EmbeddedBoard, kept: str, *others: Path) -> None:
     assert {text: found for text in (*SECRETS, NAME) if (found := directories_with(text, board.layout.data, *others))} == {}
     # The purge has removed its temporary topic settings.
-    assert own_settings(board) == {"cleanup.policy", "retention.ms", "retention.bytes"}
+    assert own_settings(board) == {"cleanup.policy", "retention.ms", "retention.bytes", "flush.messages"}
     assert board.must("verify").endswith("no difference\n")
     assert_shown(board, kept)
 
