@@ -200,12 +200,29 @@ TORN_IDS = pytest.mark.parametrize("content", [b"", b"version: 0\ntopic_id: AAAA
 
 
 @TORN_IDS
-def test_partition_with_records_and_a_torn_topic_id_is_set_aside(content: bytes | None) -> None:
-    """The records may belong to a deleted topic of the same name. They were never fsynced, so nothing durable is lost."""
+def test_records_whose_first_fsync_was_interrupted_are_deleted(content: bytes | None) -> None:
+    """They may belong to a deleted topic of the same name. They were never fsynced, so nothing durable is lost."""
     node = Node()
     logs = node.start()
     append(create(logs), 3)
     logs.close(clean=False)
+    tear_topic_id(node, content)
+    assert records(create(node.start(), topic_id=TWO)) == []
+    assert node.partitions() == ["t-0"]
+
+
+@TORN_IDS
+@pytest.mark.parametrize("evidence", ["a clean stop", "a recovery point", "a high watermark"])
+def test_durable_records_with_a_damaged_topic_id_are_set_aside(content: bytes | None, evidence: str) -> None:
+    node = Node()
+    logs = node.start()
+    append(create(logs), 3)
+    if evidence == "a recovery point":
+        logs.flush_soon()
+    elif evidence == "a high watermark":
+        logs.write_high_watermarks({("t", 0): 3})
+    node.settle()
+    logs.close(clean=evidence == "a clean stop")
     tear_topic_id(node, content)
     assert records(create(node.start(), topic_id=TWO)) == []
     assert node.partitions() == ["t-0", f"t-0.{0:032x}-stray"]  # An unknown topic id is written as zeros.

@@ -334,10 +334,9 @@ class LogManager:
     def _claim(self, directory: str, key: Key, topic_id: uuid.UUID) -> bool:
         """Make sure that a partition's directory exists and belongs to `topic_id`. Return True if it already did.
 
-        A topic that is created again under its old name must not see the old records, so they are set aside. So are records whose
-        topic id was torn by a power cut, since they may be a deleted topic's. They were never fsynced, because a log's
-        first fsync makes its id durable (`log.durability`). The metadata log stays in that case: there is only one, and the
-        voter's election state is in its directory.
+        A topic that is created again under its old name must not see the old records, so they are set aside. Records without a
+        topic id may be a deleted topic's too. The metadata log stays in that case: there is only one, and the voter's election
+        state is in its directory.
         """
         path = posixpath.join(directory, PARTITION_METADATA)
         found = self._topic_id(directory)
@@ -348,8 +347,10 @@ class LogManager:
                 f"{directory} belongs to a topic whose name differs only in case, which this file system ignores; "
                 "delete one of the two topics, or move log.dirs to a case-sensitive volume"
             )
-        if found is not None or (key[0] != METADATA_TOPIC and self._has_records(directory)):
+        if found is not None:
             self._set_aside(key)
+        elif key[0] != METADATA_TOPIC and self._has_records(directory):
+            self._remove_records_without_id(key, directory)
         if not self._storage.exists(directory):
             if any(key in offsets for offsets in (self._recovery_points, self._log_starts, self.high_watermarks)):
                 self._forget_offsets(key)
@@ -357,6 +358,19 @@ class LogManager:
         content = f"version: 0\ntopic_id: {uuid_to_base64(topic_id)}".encode()
         self._storage.write_atomically(path, content, durable=False)
         return False
+
+    def _remove_records_without_id(self, key: Key, directory: str) -> None:
+        """Delete a log whose first fsync a power cut has interrupted, or set it aside if it had been durable.
+
+        That fsync makes the topic id durable (`log.durability`), so by default none of these records was acknowledged. They are
+        the log's torn tail. As a stray, their texts would stay on the disk after their topic has deleted everything.
+        """
+        was_durable = self.clean or any(offsets.get(key) for offsets in (self._recovery_points, self.high_watermarks))
+        if was_durable:
+            self._set_aside(key)
+        else:
+            log.info("%s-%d: deleting the records that a power cut has caught before their first fsync", *key)
+            self._storage.remove_tree(directory)
 
     def _collides_by_case(self, key: Key) -> bool:
         """Return whether a partition's path leads to another's directory, as `Orders-0` leads to `orders-0` on macOS."""
