@@ -74,7 +74,10 @@ def _store(notifications: list[Json]) -> None:
             items.append(MailItem(subscription=subscription, cause=notification["cause"], at=at, is_bulk=is_bulk, due_at=due_at))
     if items:
         with unit_of_work():
-            MailItem.objects.bulk_create(items, ignore_conflicts=True)
+            # A member may have unsubscribed since. The lock keeps the others' subscriptions until the commit.
+            locked = Subscription.objects.select_for_update().filter(pk__in=subscribers).order_by("pk")
+            remaining = set(locked.values_list("pk", flat=True))
+            MailItem.objects.bulk_create([item for item in items if item.subscription.pk in remaining], ignore_conflicts=True)
 
 
 def make_mail_collector() -> MailCollector:
