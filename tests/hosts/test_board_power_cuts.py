@@ -108,6 +108,7 @@ def expect_power_cut() -> None:
     expect_damaged_log()
     expect_service_outage()
     expect_valkey_outage()
+    log_guard.expect("broker*", "deleting the records that a power cut has caught before their first fsync")
     log_guard.expect("web*", "waits for the server's reply to an earlier attempt")
 
 

@@ -369,7 +369,7 @@ class LogManager:
         if was_durable:
             self._set_aside(key)
         else:
-            log.info("%s-%d: deleting the records that a power cut has caught before their first fsync", *key)
+            log.warning("%s-%d: deleting the records that a power cut has caught before their first fsync", *key)
             self._storage.remove_tree(directory)
 
     def _collides_by_case(self, key: Key) -> bool:
