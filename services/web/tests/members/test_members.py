@@ -30,6 +30,7 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import connection
 from django.db.migrations.loader import MigrationLoader
 from django.test import Client
+from django.utils import timezone
 from page_visitor import PASSWORD, Visitor
 from PIL import Image
 from servicekit.outbox.publishing import now
@@ -210,12 +211,13 @@ def test_only_existing_members_are_linked_and_only_the_writer_is_warned_of_too_m
     writer = join("olga", is_staff=True, language="en")
     names = [f"kim{number}" for number in range(11)]
     post = services.article(content="@nobody @olga\n\n> @olga", writer_id=writer.id)["id"]
-    services.comment(post, content=" ".join(f"@{name}" for name in names), writer_id=writer.id)
     create(*names[:10])
+    comment = services.comment(post, content=" ".join(f"@{name}" for name in names), writer_id=writer.id)
     page = writer.get(f"/a/{post}")
     assert links(page.html) == ["olga", *names[:10]] and '<span class="mention"' not in page.html
     assert "Too many mentions" not in page.text and page.html.count('class="staff"') == 2
     create(names[10])
+    comment["created_at"] = comment["modified_at"] = timezone.now().isoformat()
     assert "Too many mentions" in writer.get(f"/a/{post}").text
     page = Visitor("en").get(f"/a/{post}")
     assert "Too many mentions" not in page.text and links(page.html) == ["olga", *names]

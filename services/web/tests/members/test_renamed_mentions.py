@@ -17,6 +17,7 @@ from board_web.personal import export, leaving
 from board_web.ui import mention_links
 from django.apps import apps
 from page_visitor import Visitor
+from servicekit import ids
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now
 
@@ -55,10 +56,27 @@ def test_each_text_of_a_page_links_the_holder_of_its_time(june: User, services: 
     post = services.article(content=PAY, created_at=days_ago(50), modified_at=days_ago(50))
     for days in (200, 45, 20, 0):  # Before the account, before the change, during the reservation, and now.
         services.comment(post["id"], content=PAY, created_at=days_ago(days))
-    assert linked(post) == ["June Hollow", "June Hollow", "June Hollow", "Jun Park"]
+    assert linked(post) == ["June Hollow", "June Hollow", "Jun Park"]
     thread = Visitor("en").client.get(f"/v1/threads/{post['id']}").json()
     html = "".join(text["content_html"] for text in (thread["article"], *thread["comments"]))
     assert [unquote(name) for name in re.findall('href="/u/([^"]+)"', html)] == linked(post)
+
+
+def test_a_mention_of_a_deleted_account_does_not_link_the_next_member_with_its_name(services: BoardServices) -> None:
+    leaver = account_create(name="Tom Park", password=None)
+    User.objects.update(created_at=now() - timedelta(days=100))
+    post = services.article(content="@Tom Park owes us money", at=now() - timedelta(days=50))
+    assert linked(post) == ["Tom Park"]
+    leaving.account_delete(leaver, by=leaver)
+    account_create(name="Tom Park", password=None)
+    assert linked(post) == []
+
+
+def test_an_imported_mention_links_the_member_who_joined_later(june: User) -> None:
+    written_at = now() - timedelta(days=200)
+    text = {"id": str(ids.first_imported_id(written_at)), "created_at": format_time(written_at)}
+    (html,) = mention_links.each_with_links([(markdown.render(PAY, top_heading=3), text)])
+    assert 'href="/u/June%20Hollow"' in html
 
 
 def test_one_request_dates_the_mentions_of_edited_texts(

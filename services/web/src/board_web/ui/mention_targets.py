@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from board_rules.name_history import RESERVATION, TEXTS_PER_REQUEST, DatedMention, Holder, NameHistory, resolve_among
 from django.conf import settings
 from django.utils import timezone
+from servicekit import ids
 from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 
@@ -27,6 +28,7 @@ class Source(NamedTuple):
     key: str
     created_at: datetime
     modified_at: datetime
+    is_imported: bool = False
 
     @classmethod
     def of(cls, text: Mapping[str, Any] | None) -> "Source":
@@ -37,7 +39,8 @@ class Source(NamedTuple):
         kind = "article" if text.get("title") else "comment"
         created_at = datetime.fromisoformat(text["created_at"])
         modified_at = datetime.fromisoformat(text["modified_at"]) if text.get("modified_at") else created_at
-        return cls(f"{kind}:{text.get('id')}", created_at, modified_at)  # The copy in a report form has no id.
+        text_id = text.get("id", 0)  # The copy in a report form has no id.
+        return cls(f"{kind}:{text_id}", created_at, modified_at, ids.is_imported(text_id))
 
 
 class Target(NamedTuple):
@@ -59,7 +62,7 @@ def find_targets(words_by_source: Mapping[Source, Sequence[str]]) -> dict[tuple[
         for word in words:
             holders = list(candidates[word])
             if mention := dated.get((source, word)):
-                holder = _linked_holder(holders, mention.earliest, mention.latest)
+                holder = _linked_holder(holders, source, mention.earliest, mention.latest)
             else:
                 holder = _undisputed_holder(holders, source)
             if holder is not None and (present_name := candidates[word][holder]):
@@ -69,26 +72,28 @@ def find_targets(words_by_source: Mapping[Source, Sequence[str]]) -> dict[tuple[
 
 def _depends_on_edits(candidates: Candidates, source: Source) -> bool:
     """Whether a word's meaning may have changed between the writing of the text and its last edit."""
-    # A sole candidate is linked whether they took the name before the mention or after it.
-    changes = [holder.since for holder in candidates] if len(candidates) > 1 else []
+    changes = [holder.since for holder in candidates]
     for holder in candidates:
         if holder.until is not None:
             changes += [holder.until, holder.until + RESERVATION]
     return any(source.created_at < time <= source.modified_at for time in changes)
 
 
-def _linked_holder(holders: Sequence[Holder], earliest: datetime, latest: datetime) -> Holder | None:
-    """Return whom the mention meant. If the name was free, as in an imported text, return the first who took it afterwards."""
+def _linked_holder(holders: Sequence[Holder], source: Source, earliest: datetime, latest: datetime) -> Holder | None:
+    """Return whom the mention meant. In an imported text, that may be the first member who took the name afterwards.
+
+    In any other text, a name without a holder may be that of a deleted account, and a later holder is then somebody else.
+    """
     if holder := resolve_among(holders, earliest, latest):
         return holder
-    if any(holder.reserves_at(earliest) for holder in holders):
+    if not source.is_imported or any(holder.reserves_at(earliest) for holder in holders):
         return None
     return next((holder for holder in holders if holder.since > earliest), None)
 
 
 def _undisputed_holder(holders: Sequence[Holder], source: Source) -> Holder | None:
     """Judge by the text's times alone. If two members had the name between them, no link is better than a wrong one."""
-    holder = _linked_holder(holders, source.created_at, source.modified_at)
+    holder = _linked_holder(holders, source, source.created_at, source.modified_at)
     if holder is None:
         return None
     namesakes = (other for other in holders if other.name == holder.name and other.member_id != holder.member_id)
