@@ -197,8 +197,8 @@ def _board_id(board: Board, slug: str) -> str:
 @contextmanager
 def _work_directory(layout: Layout) -> Iterator[Path]:
     """Yield a private directory, and delete it afterwards. Raises lock.Held while another import uses it."""
-    work = layout.data / "import"
-    held = lock.take(layout.data / "import.lock")
+    work = layout.paths.import_directory
+    held = lock.take(layout.paths.import_lock)
     try:
         shutil.rmtree(work, ignore_errors=True)  # A killed import may have left a whole unpacked export.
         work.mkdir(mode=0o700, exist_ok=True)

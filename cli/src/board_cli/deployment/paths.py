@@ -60,6 +60,15 @@ class DataPaths:
         return self.drill_directory / "run.jsonl"
 
     @property
+    def import_directory(self) -> Path:
+        """Where an import unpacks its archives, while it holds `import_lock`."""
+        return self.data / "import"
+
+    @property
+    def import_lock(self) -> Path:
+        return self.data / "import.lock"
+
+    @property
     def restore_marker(self) -> Path:
         """Exists while a restore fills the directory, and after an interrupted one."""
         return self.data / "restore-unfinished"

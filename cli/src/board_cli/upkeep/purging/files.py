@@ -1,11 +1,13 @@
-"""File operations of the purge of deleted content: it finds old segments, empties logs, and removes the drill report."""
+"""File operations of the purge of deleted content: it finds old segments, empties logs, and removes leftover files."""
 
+import shutil
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
 from tinykraft_wire.macos import fsync_path
 
+from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.drills import drill_lock
 from board_cli.processes.log_rotation import ROTATED_SUFFIX
@@ -51,3 +53,17 @@ def remove_drill_report(layout: Layout) -> None:
     run = drill_lock.latest(layout)
     if run is None or run.state != "running":
         layout.paths.drill_report.unlink(missing_ok=True)
+
+
+def remove_unpacked_import(layout: Layout) -> None:
+    """Remove the texts that a killed import has left. A running import removes its own. Raises OSError."""
+    if not layout.paths.import_directory.exists():
+        return
+    try:
+        held = lock.take(layout.paths.import_lock)
+    except lock.Held:
+        return
+    try:
+        shutil.rmtree(layout.paths.import_directory)
+    finally:
+        held.release()

@@ -66,6 +66,7 @@ class Purge:
         failures = self._erase_in_services(rolled_at) + self._erase_in_valkey()
         files.empty_logs(self._layout)
         files.remove_drill_report(self._layout)
+        files.remove_unpacked_import(self._layout)
         self.remains.extend(deployment().purge_leftovers)
         if failures:
             raise CliError("; ".join(failures))
