@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from board_cli import __version__
 from cryptography.hazmat.primitives.serialization import load_pem_private_key, load_pem_public_key
 from kubernetes import argo_cd
 from kubernetes.release import CHART, COMPONENT
@@ -39,7 +40,7 @@ def parent(tmp_path: Path) -> Path:
 
 
 def as_helm_installs(parent: Path, secrets: dict[str, Any], *options: str) -> dict[str, Any]:
-    """Render with the data of these Secrets in the cluster. The parent's template replaces the chart's only `lookup`."""
+    """Render with the data of these Secrets in the cluster. The parent's template replaces the chart's `lookup`."""
     items = [{"metadata": {"name": f"board-{name}"}, "data": data} for name, data in secrets.items()]
     listing = json.dumps({"items": items}, indent=1)
     (parent / "templates/_cluster.tpl").write_text('{{ define "board.listSecrets" }}' + listing + "{{ end }}")
@@ -84,6 +85,16 @@ def test_helm_generates_the_secrets_once_and_gives_no_pod_access_to_the_api(pare
     assert {"Pod/test", "Job/before-upgrade", "Job/after-upgrade"} <= first.keys()
     keys = {name: base64.b64decode(value) for name, value in secrets_of(first)["keys"].items()}
     assert load_pem_private_key(keys["private.pem"], None).public_key() == load_pem_public_key(keys["public.pem"])
+
+
+def test_helm_refuses_a_rolling_upgrade_that_skips_a_release(parent: Path) -> None:
+    def upgrade_from(version: str) -> dict[str, Any]:
+        (parent / "templates/_running.tpl").write_text('{{ define "board.runningVersion" }}' + version + "{{ end }}")
+        return render(parent, "--is-upgrade")
+
+    assert "Deployment/web" in upgrade_from(__version__)
+    with pytest.raises(AssertionError, match=r"the pods of 1\.3\.0 cannot run beside the new ones.*delete deployment"):
+        upgrade_from("1.3.0")
 
 
 def test_a_regenerated_password_replaces_the_clients_and_reaches_the_running_stores(parent: Path) -> None:

@@ -105,6 +105,9 @@ def test_an_older_chart_stops_for_its_upgrade_and_follows_new_passwords(release:
     release.inside("board", "seed", "--small")
     first_secrets = generated_secrets(release)
 
+    with pytest.raises(AssertionError, match="cannot run beside the new ones"):
+        with_helm(release)
+
     # These are the steps of docs/kubernetes.md.
     of_board = "--selector=app.kubernetes.io/instance=board"
     release.kubectl("delete", "deployment,statefulset,cronjob", of_board, "--cascade=foreground", TIMEOUT)

@@ -18,7 +18,7 @@ from kubernetes.rendered import EXTERNAL, containers, objects, pod_templates, po
 # Switches on the chart's optional parts.
 OPTIONAL = (
     "--set=ingress.enabled=true,ingress.tlsSecret=tls,publicUrl=https://board.example.org,proxies={10.0.0.0/8},"
-    "networkPolicy.enabled=true,services.web.autoscaling.maxReplicas=6,services.search.workerAutoscaling.maxReplicas=3"
+    "services.web.autoscaling.maxReplicas=6,services.search.workerAutoscaling.maxReplicas=3"
 )
 
 
@@ -133,10 +133,31 @@ def test_the_ingress_sends_all_but_the_probes_to_web() -> None:
     assert backends == {"/": "board-web", "/livez": "board-unpublished", "/readyz": "board-unpublished"}
 
 
-def test_the_network_policy_opens_only_http_to_others() -> None:
-    own, *others = objects(OPTIONAL)["NetworkPolicy/network"]["spec"]["ingress"]
-    assert own["from"][0]["podSelector"]["matchLabels"]["app.kubernetes.io/instance"] == "board"
-    assert others == [{"ports": [{"port": 8000}]}]
+def test_by_default_other_pods_reach_only_the_pages() -> None:
+    everything, web = (objects()[f"NetworkPolicy/{name}"]["spec"] for name in ("network", "web"))
+    assert everything["ingress"] == [{"from": [{"podSelector": everything["podSelector"]}]}]
+    assert web["ingress"] == [{"ports": [{"port": 8000}]}]
+    labels = {component: template["metadata"]["labels"].items() for component, template in pod_templates(objects()).items()}
+    assert all(everything["podSelector"]["matchLabels"].items() <= found for found in labels.values())
+    assert [component for component, found in labels.items() if web["podSelector"]["matchLabels"].items() <= found] == ["web"]
+
+
+def test_named_peers_replace_everybody_in_the_network_policy() -> None:
+    rendered = objects("--set=networkPolicy.httpFrom[0].ipBlock.cidr=10.1.0.0/16")
+    _own, *others = rendered["NetworkPolicy/network"]["spec"]["ingress"]
+    assert others == [{"ports": [{"port": 8000}], "from": [{"ipBlock": {"cidr": "10.1.0.0/16"}}]}]
+    assert "NetworkPolicy/web" not in rendered
+
+
+@pytest.mark.parametrize("name", SERVICES)
+def test_a_service_accepts_its_own_names_and_its_probes_but_no_other_host(name: str) -> None:
+    pod = pods()[name]
+    hosts = variables(pod)["ALLOWED_HOSTS"].split(",")
+    assert {"127.0.0.1", f"board-{name}", f"board-{name}.default.svc.cluster.local"} <= set(hosts)
+    assert not [host for host in hosts if host.startswith(("*", "."))]
+    for probe in ("startupProbe", "readinessProbe", "livenessProbe"):
+        (header,) = pod["containers"][0][probe]["httpGet"]["httpHeaders"]
+        assert header["name"] == "Host" and header["value"] in hosts
 
 
 @pytest.mark.parametrize(

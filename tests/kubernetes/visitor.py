@@ -24,6 +24,7 @@ READER_PAUSE_SECONDS = 0.1
 # The first read of a replica misses, and so does one that comes after its entry has expired.
 READS_UNTIL_A_HIT_MAX = 100
 session = requests.Session()
+session.headers["Host"] = "localhost"  # The replicas do not accept their IP addresses as host names.
 
 
 def call(method: str, url: str, **options: object) -> requests.Response:

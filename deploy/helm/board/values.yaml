@@ -153,9 +153,10 @@ ingress:
   annotations: { nginx.ingress.kubernetes.io/enable-access-log: "false" }
   tlsSecret: ""
 
+# The brokers have no logins, so only the pods of this release may reach them.
 networkPolicy:
-  enabled: false
-  # The peers that may reach the pages and APIs, such as the ingress controller. If it is empty, everybody may.
+  enabled: true
+  # The peers that may reach web and the services' own APIs, such as the ingress controller. If it is empty, everybody may reach web alone.
   httpFrom: []
   # The peers that may scrape the metrics. If it is empty, nobody may.
   metricsFrom: []

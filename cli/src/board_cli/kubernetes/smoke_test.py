@@ -75,8 +75,8 @@ def _fetch_from_replicas(session: requests.Session, path: str) -> None:
     replicas = socket.getaddrinfo(f"{containers.helm_release()}-web-replicas", PORT_BASE, type=socket.SOCK_STREAM)
     for family, *_, address in replicas:
         host = f"[{address[0]}]" if family == socket.AF_INET6 else address[0]
-        # Without this header, web would treat the request as coming from a misconfigured proxy.
-        headers = {"X-Forwarded-Proto": "http"}
+        # Without these headers, web would refuse its IP address as a host name, or take the request for a misconfigured proxy's.
+        headers = {"Host": "localhost", "X-Forwarded-Proto": "http"}
         url, timeout = f"http://{host}:{PORT_BASE}{path}", (RESPONSE_SECONDS, TIMEOUT_SECONDS)
         response = session.get(url, headers=headers, timeout=timeout, allow_redirects=False)
         if response.status_code == HTTPStatus.MOVED_PERMANENTLY:

@@ -7,6 +7,11 @@ app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
 app.kubernetes.io/component: {{ index . 1 }}
 {{- end }}
 
+{{/* The version that this release runs now. It is empty if the board is new or stopped, or if Helm cannot read the cluster. */}}
+{{- define "board.runningVersion" -}}
+{{ lookup "apps/v1" "Deployment" .Release.Namespace (print .Release.Name "-web") | dig "metadata" "labels" "app.kubernetes.io/version" "" }}
+{{- end }}
+
 {{/* An object's name and labels. Arguments: root, component, and the end of the name if that is not the component. */}}
 {{- define "board.metadata" -}}
 {{- $ := first . -}}

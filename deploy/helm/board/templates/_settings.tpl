@@ -52,6 +52,18 @@
 {{- end }}
 {{- end }}
 
+{{/*
+The names under which a service answers, beside that of publicUrl: this machine's, for `kubectl port-forward`, and its Service's.
+With any other name, a page of another site could use the board through DNS rebinding. Arguments: root, service.
+*/}}
+{{- define "board.allowedHosts" -}}
+{{- $release := (first .).Release }}
+{{- $hosts := list "127.0.0.1" "localhost" "[::1]" }}
+{{- $name := print $release.Name "-" (index . 1) }}
+{{- $qualified := print $name "." $release.Namespace }}
+{{- concat $hosts (list $name $qualified (print $qualified ".svc") (print $qualified ".svc.cluster.local")) | join "," }}
+{{- end }}
+
 {{/* The value that a service gets for a variable. Arguments: root, service, the variable's name, the chart's value. */}}
 {{- define "board.variable" -}}
 {{- $values := (first .).Values }}
@@ -69,7 +81,7 @@ Arguments: root, service, a dictionary of further defaults, and further entries 
 {{- $service := get $.Values.services (index . 1) }}
 {{- $sources := concat $.Values.envFrom ($service.envFrom | default list) }}
 {{- $env := dict
-  "ALLOWED_HOSTS" "*"
+  "ALLOWED_HOSTS" (include "board.allowedHosts" .)
   "BOARD_DB_POOL_SIZE" $.Values.postgresql.poolSize
   "BOARD_KAFKA_CONFIG" (and $.Values.kafka.external.existingSecret "/secrets/kafka/client.properties")
   "BOARD_LOCAL_URL" "http://127.0.0.1:8000"

@@ -12,6 +12,16 @@
   {{- fail "uploads.s3 needs its url, such as s3://bucket/prefix" }}
 {{- end }}
 
+{{- /* The setup Job migrates while the old pods serve, and only the pods of the previous release can work with the result. */}}
+{{- $previousRelease := "1.4.0" }}
+{{- with include "board.runningVersion" . }}
+  {{- if semverCompare (print "<" $previousRelease) . }}
+    {{- $selector := print "--selector app.kubernetes.io/instance=" $.Release.Name }}
+    {{- $stop := printf "kubectl --namespace %s delete deployment,statefulset,cronjob %s --cascade=foreground" $.Release.Namespace $selector }}
+    {{- fail (printf "the pods of %s cannot run beside the new ones: make a backup, stop them with `%s`, and upgrade again" . $stop) }}
+  {{- end }}
+{{- end }}
+
 {{- /* Commands and Jobs open up to 12 connections, and PostgreSQL reserves 3. */}}
 {{- $connections := add 12 3 }}
 {{- range $name, $service := .Values.services }}

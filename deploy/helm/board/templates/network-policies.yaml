@@ -9,12 +9,25 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - from: [{ podSelector: {{ toJson $release }} }]
+    {{- with .Values.networkPolicy.httpFrom }}
     - ports: [{ port: 8000 }]
-      {{- with .Values.networkPolicy.httpFrom }}
       from: {{ toJson . }}
-      {{- end }}
+    {{- end }}
     {{- with .Values.networkPolicy.metricsFrom }}
     - ports: [{ port: metrics }]
       from: {{ toJson . }}
     {{- end }}
+{{- if not .Values.networkPolicy.httpFrom }}
+---
+# Web serves the pages and the whole REST API. The other services' ports also have routes that are not meant for visitors.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {{- include "board.metadata" (list $ "web") | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "board.selector" (list $ "web") | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 8000 }]
+{{- end }}
 {{- end }}

@@ -83,9 +83,11 @@ spec:
             {{- with $metricsPort }}
             - { name: metrics, containerPort: {{ . }} }
             {{- end }}
-          startupProbe: { httpGet: { path: /livez, port: {{ $port }} }, periodSeconds: 3, timeoutSeconds: 10, failureThreshold: 100 }
-          readinessProbe: { httpGet: { path: /readyz, port: {{ $port }} }, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 6 }
-          livenessProbe: { httpGet: { path: /livez, port: {{ $port }} }, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 4 }
+          {{- /* By default the kubelet asks for the pod's IP address, which is not among the allowed hosts. */}}
+          {{- $target := printf "port: %s, httpHeaders: [{ name: Host, value: localhost }]" $port }}
+          startupProbe: { httpGet: { path: /livez, {{ $target }} }, periodSeconds: 3, timeoutSeconds: 10, failureThreshold: 100 }
+          readinessProbe: { httpGet: { path: /readyz, {{ $target }} }, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 6 }
+          livenessProbe: { httpGet: { path: /livez, {{ $target }} }, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 4 }
 {{- if or $autoscaling (gt (int $replicas) 1) }}
 ---
 {{ include "board.disruptionBudget" (list $ $component) }}
