@@ -121,6 +121,7 @@ def test_a_listener_named_after_a_protocol_has_that_protocol() -> None:
     ("path", "hint"),
     [
         ('"/x"', "quotes"),
+        ('/x/"my data"/y', "quotes"),
         ("'/x'", "quotes"),
         ("\u201c/x\u201d", "quotes"),
         ("~/x", "~ is a directory"),

@@ -67,8 +67,8 @@ class SlowDisk(SimulatedStorage):
         super().__init__(clock)
         self._time = clock
 
-    def make_directory(self, path: str) -> None:
-        super().make_directory(path)
+    def make_directory(self, path: str, *, private: bool = False) -> None:
+        super().make_directory(path, private=private)
         self._time.now_ms += BUDGET_MS // AT_ONCE
 
     def rename(self, path: str, target: str) -> None:

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
+from tinykraft_wire.client.properties import QUOTES
+
 from tinykraft.config.definitions import (
     BROKER_SETTINGS,
     BY_NAME,
@@ -49,7 +51,7 @@ INTER_BROKER_PROTOCOL = "security.inter.broker.protocol"
 PATHS = ("log.dirs", "log.dir", "metadata.log.dir")
 # Shell syntax that is not expanded in a path, each with advice for the user.
 NOT_EXPANDED = (
-    (re.compile(r"""["'\u2018\u2019\u201c\u201d]"""), "quotes are part of the name; leave them out"),
+    (re.compile(f"/[{QUOTES}]|[{QUOTES}](/|$)"), "quotes are part of the name; leave them out"),
     (re.compile(r"^~"), "~ is a directory of that name, not the home directory; write the full path"),
     (re.compile(r"\$[{\w]|%\w+%"), "variables are not expanded; write the full path"),
     (re.compile(r"\s#"), "the comment is part of the name; give it a line of its own"),
@@ -139,6 +141,9 @@ class BrokerConfig:
         self.first_users: Sequence[Record] = ()
         # The host to advertise for a listener bound to all interfaces, unless this node is a static voter. Set by the CLI.
         self.host_name = "localhost"
+        # The hosts to bind in place of every interface, by the names of listeners without a host. Set by the CLI.
+        self.loopback_hosts: Mapping[str, str] = {}
+        self.has_default_directory = False  # Whether the CLI has chosen the log directory, because the settings name none.
         self._tolerated: list[str] = []  # Warnings about values that Kafka would not start with.
         for name, text in settings.items():
             if name not in self._unsupported_given and name not in self._ignored:
@@ -425,6 +430,10 @@ class BrokerConfig:
     def is_alone(self) -> bool:
         """Whether the settings name no other node. Such a node may found a cluster, which others can join later."""
         return self.is_controller and len(self.voters) <= 1 and not self.joins_quorum
+
+    def bound_host(self, listener: Endpoint) -> str:
+        """Return the host that this node binds for one of its listeners. It is empty for every interface."""
+        return listener.host or self.loopback_hosts.get(listener.name, "")
 
     def listens_on(self, listener: str) -> bool:
         """Return whether this node binds the listener. A broker-only node only connects to the controller listener."""

@@ -131,7 +131,8 @@ BROKER_SETTINGS = (
     Setting("controller.quorum.bootstrap.servers", "list", (), "The endpoints of a quorum with dynamic voters."),
     Setting("controller.quorum.auto.join.enable", "boolean", False, "Whether this controller adds itself to a dynamic quorum."),
     Setting("log.dirs", "list", (), "The directory of all data; one for now."),
-    Setting("log.dir", "string", "/tmp/board-broker-logs", "The data directory when log.dirs is not set."),  # noqa: S108
+    # This default is Kafka's. The commands never use it, but a directory of the user (`cli.commands.node.data_directory`).
+    Setting("log.dir", "string", "/tmp/kafka-logs", "The data directory when log.dirs is not set."),  # noqa: S108
     Setting("num.partitions", "int", 1, "Default number of partitions of a topic.", low=1),
     Setting("default.replication.factor", "int", 1, "Default number of replicas of a partition.", low=1),
     Setting("auto.create.topics.enable", "boolean", True, "Create a topic when a client first requests it."),

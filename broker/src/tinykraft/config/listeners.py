@@ -11,12 +11,13 @@ from tinykraft.config.security import SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting
 
 LISTENER_PREFIX = "listener.name."
+LOCAL_HOST = "localhost"
 PROTOCOL_MAP = "listener.security.protocol.map"
 PER_LISTENER = {setting.name: setting for setting in BROKER_SETTINGS if setting.per_listener or setting.per_mechanism}
 
 
 def is_loopback(host: str) -> bool:
-    return host.lower().strip("[]") in ("localhost", "::1") or host.startswith("127.")
+    return host.lower().strip("[]") in (LOCAL_HOST, "::1") or host.startswith("127.")
 
 
 def override_name(listener: str, name: str, mechanism: str = "") -> str:

@@ -131,7 +131,7 @@ class LogManager:
     def claim(self) -> None:
         """Create the directory if needed, lock it, and read meta.properties. Raises DirectoryError if another process has it."""
         if not self._storage.exists(self.directory):
-            self._storage.make_directory(self.directory)
+            self._storage.make_directory(self.directory, private=True)
             self._storage.fsync_directory(os.path.dirname(os.path.normpath(self.directory)) or ".")
         try:
             self._lock = self._storage.lock(self._path(".lock"))

@@ -37,45 +37,65 @@ def reuse_address(sock: socket.socket) -> None:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
 
 
-class RealListener:
-    def __init__(self, loop: asyncio.AbstractEventLoop, host: str, port: int, protocol_factory: ProtocolFactory) -> None:
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        self._socket = socket.socket(family, socket.SOCK_STREAM)
-        reuse_address(self._socket)
-        try:
-            if NEEDS_PORT_CHECK and port != 0:
-                from tinykraft_wire.client.port_check import check_unused  # noqa: PLC0415 - imports slow down a start
+def _listening_socket(host: str, port: int) -> socket.socket:
+    """Raises OSError, which names the address."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    bound = socket.socket(family, socket.SOCK_STREAM)
+    reuse_address(bound)
+    try:
+        if NEEDS_PORT_CHECK and port != 0:
+            from tinykraft_wire.client.port_check import check_unused  # noqa: PLC0415 - imports slow down a start
 
-                check_unused(family, host, port)
-            self._socket.bind((host, port))
-            self._socket.listen(BACKLOG)
-        except OSError as error:
-            self._socket.close()
-            raise OSError(error.errno, f"cannot listen on {host or '*'}:{port}: {error.strerror}") from error
-        self._socket.setblocking(False)
-        self.host, self.port = self._socket.getsockname()[:2]
-        self._server: asyncio.AbstractServer | None = None
+            check_unused(family, host, port)
+        bound.bind((host, port))
+        bound.listen(BACKLOG)
+    except OSError as error:
+        bound.close()
+        raise OSError(error.errno, f"cannot listen on {host or '*'}:{port}: {error.strerror}") from error
+    bound.setblocking(False)
+    return bound
+
+
+class RealListener:
+    """Listens at one address, or for `localhost` at both of its own, because some clients try only the first that they find."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, host: str, port: int, protocol_factory: ProtocolFactory) -> None:
+        self._sockets = [_listening_socket(host, port)]
+        self.host, self.port = self._sockets[0].getsockname()[:2]
+        self._servers: list[asyncio.AbstractServer] = []
         self._closed = False
         self._loop = loop
         self._factory = protocol_factory
         self._task: asyncio.Task[None] | None = None
+        if host.lower() == "localhost":
+            self._add_ipv6_loopback()
+
+    def _add_ipv6_loopback(self) -> None:
+        try:
+            self._sockets.append(_listening_socket("::1", self.port))
+        except OSError as error:
+            # A machine may lack IPv6. But if another program has the port, some clients would reach that program.
+            if error.errno == errno.EADDRINUSE:
+                self.close()
+                raise
 
     def accept(self) -> None:
         self._task = self._loop.create_task(self._serve())
         self._task.add_done_callback(_raise_again)
 
     async def _serve(self) -> None:
-        if self._socket.fileno() < 0:
-            return  # The listener was closed before this task ran.
-        self._server = await self._loop.create_server(self._factory, sock=self._socket, backlog=BACKLOG)
-        if self._closed:
-            self._server.close()
+        for bound in self._sockets:
+            if not self._closed:
+                self._servers.append(await self._loop.create_server(self._factory, sock=bound, backlog=BACKLOG))
+        if self._closed:  # The listener was closed while this task waited.
+            self.close()
 
     def close(self) -> None:
         self._closed = True
-        if self._server is not None:
-            self._server.close()
-        self._socket.close()
+        for server in self._servers:
+            server.close()
+        for bound in self._sockets:
+            bound.close()
 
 
 def _raise_again(task: "asyncio.Task[None]") -> None:

@@ -14,6 +14,7 @@ from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrat
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.config import BrokerConfig
+from tinykraft.config.listeners import LOCAL_HOST
 from tinykraft.log.properties import MetaProperties
 from tinykraft.metadata.features import metadata_version
 from tinykraft.metadata.image import MetadataImage
@@ -28,7 +29,6 @@ RETRY_MS = 500
 REJECTED_RETRY_MS = 5000
 # A listener on one of these hosts is bound to every address, and cannot be advertised as it is.
 EVERY_ADDRESS = frozenset({"", "0.0.0.0", "::"})
-LOCAL_HOST = "localhost"
 
 
 def registration_request(
@@ -39,11 +39,10 @@ def registration_request(
     previous_broker_epoch: int,
 ) -> BrokerRegistrationRequest:
     """Build the broker's registration. `ports` has the bound ports, for the listeners that asked for any free one."""
-    # Only a single-node cluster may advertise localhost: other nodes would look for this broker on their own machine.
-    known_as = LOCAL_HOST if config.is_alone else _own_host(config)
+    names = [endpoint.name for endpoint in config.broker_listeners]
     listeners = [
         Listener(name=name, host=host, port=port, security_protocol=config.security_protocol(name).id)
-        for name, host, port in _advertised(config, [endpoint.name for endpoint in config.broker_listeners], ports, known_as)
+        for name, host, port in _advertised(config, names, ports)
     ]
     return BrokerRegistrationRequest(
         broker_id=config.node_id,
@@ -70,7 +69,7 @@ def controller_registration_request(
         zk_migration_ready=False,
         listeners=[
             controllers.Listener(name=name, host=host, port=port, security_protocol=config.security_protocol(name).id)
-            for name, host, port in _advertised(config, config.controller_listener_names, ports, _own_host(config))
+            for name, host, port in _advertised(config, config.controller_listener_names, ports)
         ],
         features=[
             controllers.Feature(name=name, min_supported_version=lowest, max_supported_version=highest)
@@ -79,18 +78,23 @@ def controller_registration_request(
     )
 
 
-def _own_host(config: BrokerConfig) -> str:
-    return next((voter.host for voter in config.voters if voter.node_id == config.node_id), config.host_name)
+def advertised_hosts(config: BrokerConfig) -> dict[str, str]:
+    """Return the host under which each listener is registered, by the listener's name."""
+    own_host = next((voter.host for voter in config.voters if voter.node_id == config.node_id), config.host_name)
+    # Only a single-node cluster may advertise localhost: other nodes would look for this broker on their own machine.
+    for_clients = LOCAL_HOST if config.is_alone else own_host
+    found = {}
+    for name, endpoint in config.advertised.items():
+        known_as = own_host if name in config.controller_listener_names else for_clients
+        found[name] = known_as if endpoint.host in EVERY_ADDRESS else endpoint.host
+    return found
 
 
-def _advertised(
-    config: BrokerConfig, names: Iterable[str], ports: Mapping[str, int], known_as: str
-) -> Iterator[tuple[str, str, int]]:
-    """Yield the advertised name, host and port of these listeners. `known_as` is this machine's host name."""
+def _advertised(config: BrokerConfig, names: Iterable[str], ports: Mapping[str, int]) -> Iterator[tuple[str, str, int]]:
+    """Yield the advertised name, host and port of these listeners."""
+    hosts = advertised_hosts(config)
     for name in names:
-        advertised = config.advertised[name]
-        host = known_as if advertised.host in EVERY_ADDRESS else advertised.host
-        yield name, host, advertised.port or ports[name]
+        yield name, hosts[name], config.advertised[name].port or ports[name]
 
 
 class ControllerRegistration:

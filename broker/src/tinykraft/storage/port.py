@@ -18,6 +18,7 @@ Buffer = bytes | bytearray | memoryview
 OnDone = Callable[[OSError | None], None]
 # How many calls of `fsync_soon` in one lane are served at the same time.
 FSYNCS_AT_ONCE = 16
+PRIVATE_MODE = 0o700  # That of a directory which only its owner can enter.
 
 
 class ReadError(OSError):
@@ -121,8 +122,8 @@ class Storage(Protocol):
     def list_directory(self, path: str) -> list[str]:
         """Return the sorted names in a directory. Raises FileNotFoundError if it is absent."""
 
-    def make_directory(self, path: str) -> None:
-        """Create a directory with its parents, unless it exists."""
+    def make_directory(self, path: str, *, private: bool = False) -> None:
+        """Create a directory with its parents, unless it exists. Only this user can enter a `private` one."""
 
     def rename(self, source: str, target: str) -> None:
         """Rename within one directory. This replaces an existing file, but never a directory."""

@@ -193,7 +193,7 @@ class SimulatedStorage:
         self._need_descriptor(path)
         return sorted(self._directory(path).entries)
 
-    def make_directory(self, path: str) -> None:
+    def make_directory(self, path: str, *, private: bool = False) -> None:
         node = self._root
         for name in _split(path):
             child = node.entries.get(self._spelling(node, name))

@@ -94,9 +94,9 @@ class FillableStorage(RealStorage):
         self._switch.allocate(_blocks(len(data)), path)
         super().write_atomically(path, data, durable=durable)
 
-    def make_directory(self, path: str) -> None:
+    def make_directory(self, path: str, *, private: bool = False) -> None:
         self._switch.allocate(0 if self.exists(path) else 1, path)
-        super().make_directory(path)
+        super().make_directory(path, private=private)
 
     def space(self, path: str) -> tuple[int, int]:
         total, free = super().space(path)

@@ -70,7 +70,7 @@ class Acceptor:
         """Bind every listener. Raises OSError, naming the address, if one is in use."""
         for endpoint in self.config.listeners:
             factory = partial(self._protocol, endpoint.name)
-            self.listeners[endpoint.name] = self.network.listen(endpoint.host, endpoint.port, factory)
+            self.listeners[endpoint.name] = self.network.listen(self.config.bound_host(endpoint), endpoint.port, factory)
         self.clock.call_at(self.clock.monotonic_ms() + SWEEP_MS, self._sweep)
 
     def _protocol(self, name: str) -> asyncio.BufferedProtocol:

@@ -81,7 +81,11 @@ def advice_on_quotes(properties: Mapping[str, str]) -> str:
     """Return a sentence that names the settings whose values are in quotes, or "" if there are none. It shows no value."""
     quoted = [name for name, value in properties.items() if len(value) > 1 and value[0] in QUOTES and value[-1] in QUOTES]
     names = [name for name in quoted if _SETTING_NAME.fullmatch(name) and not name.endswith(_MAY_BE_QUOTED)]
-    return f"quotes are part of a value in a properties file; remove those of {', '.join(names)}" if names else ""
+    return advice_to_unquote(names) if names else ""
+
+
+def advice_to_unquote(names: list[str]) -> str:
+    return f"quotes are part of a value in a properties file; remove those of {', '.join(names)}"
 
 
 def _logical_lines(text: str) -> Iterator[str]:

@@ -10,7 +10,7 @@ from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft.cli.commands.feature_options import first_levels
 from tinykraft.cli.commands.node.bootstrap_server import check_bootstrap_server
 from tinykraft.cli.commands.node.initial_voters import add_options, initial_voters
-from tinykraft.cli.commands.node.start import load_config
+from tinykraft.cli.commands.node.start import load_config, prepare_directory
 from tinykraft.cli.commands.scram_options import EXAMPLE, parse_add_scram
 from tinykraft.cli.failures import UsageError
 from tinykraft.clock.randomness import Randomness
@@ -52,6 +52,10 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
+def _warn(line: str) -> None:
+    print(f"tinykraft format: warning: {line}", file=sys.stderr)
+
+
 # Writes the cluster id, the node id, and any initial feature levels, SCRAM users and quorum voters to the log directory.
 def main(argv: list[str]) -> int:
     options = _parser().parse_args(argv)
@@ -65,12 +69,13 @@ def main(argv: list[str]) -> int:
             raise UsageError(f"--add-scram needs {METADATA_VERSION_FEATURE} {RELEASES[SCRAM_SINCE]} or later")
         config = load_config(options.config, options.override)
         check_bootstrap_server(config)  # Finds out whether the node joins a quorum, or only names itself.
+        prepare_directory(config, _warn)
         randomness = Randomness()
         # Skip the quorum checks for a formatted directory, so that a script that formats at every start survives quorum changes.
         is_skipped = options.ignore_formatted and storage.exists(f"{config.log_directory}/{MetaProperties.FILE}")
         voters = None if is_skipped else initial_voters(options, config, randomness.uuid4())
         for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths(windows=os.name == "nt")]:
-            print(f"tinykraft format: warning: {line}", file=sys.stderr)
+            _warn(line)
         logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
         logs.claim()  # Creates and locks the directory, and reads an existing meta.properties into `logs.meta`.
         try:

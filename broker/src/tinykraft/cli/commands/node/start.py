@@ -1,8 +1,9 @@
 """`tinykraft start [server.properties] [--override key=value]…`: run a broker in the foreground.
 
 Settings come from the file, then KAFKA_* variables, then KAFKA_CFG_*, then --override; without a file the values of Kafka's
-shipped server.properties hold. CLUSTER_ID, or else KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, names the cluster of a directory
-that is formatted now. KAFKA_OPTS=-Djava.security.auth.login.config=FILE names a JAAS file.
+shipped server.properties hold. By default, only this machine can connect, and the data is in a private directory of the user, on
+Linux ~/.local/share/tinykraft. CLUSTER_ID, or else KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, names the cluster of a
+directory that is formatted now. KAFKA_OPTS=-Djava.security.auth.login.config=FILE names a JAAS file.
 --metrics HOST:PORT, or TINYKRAFT_METRICS, serves the broker's metrics to Prometheus at http://HOST:PORT/metrics.
 """
 
@@ -13,11 +14,18 @@ import os
 import re
 import socket
 import sys
+from collections.abc import Callable
+from pathlib import Path
 
+from tinykraft_wire.client.properties import QUOTES
+
+from tinykraft.cli.commands.node import data_directory, loopback
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError, sources
+from tinykraft.config.broker import PATHS
 from tinykraft.config.listeners import is_loopback
+from tinykraft.config.quotes import check_quotes
 from tinykraft.log.properties import MetaProperties
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
@@ -37,13 +45,42 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
         text = None if file is None else read_text(file)
     except UsageError as error:
         raise ConfigError(str(error)) from error
-    settings = sources.combine(text, sources.with_secrets(os.environ, _read_secret), overrides, _resolve_config_providers)
+    settings = sources.combine(text, sources.with_secrets(os.environ, _read_secret), overrides, _resolve)
+    has_default_directory = not data_directory.names_a_directory(settings)
+    if has_default_directory:
+        settings["log.dir"] = data_directory.default_directory().as_posix()
     config = BrokerConfig(settings)
     is_secured = config.sasl_listener_names or config.tls_listener_names
     if is_secured and sources.is_for_bitnami(os.environ):
         config = _as_bitnami(config, settings)
     config.unknown_variables = sources.unknown_variables(os.environ)
+    config.has_default_directory = has_default_directory
     return config
+
+
+def prepare_directory(config: BrokerConfig, warn: Callable[[str], None]) -> None:
+    """Get the log directory ready, if it is the default one. Raises ConfigError if it cannot be used."""
+    if config.has_default_directory:
+        data_directory.prepare(Path(config.log_directory), warn)
+
+
+def _resolve(settings: dict[str, str]) -> dict[str, str]:
+    """Fill in the values of config providers. Quotes are looked for in the providers' own settings, and then in those values."""
+    _check_quotes(settings)
+    resolved = _resolve_config_providers(settings)
+    _check_quotes(resolved)
+    return resolved
+
+
+def _check_quotes(settings: dict[str, str]) -> None:
+    try:
+        check_quotes(settings)
+    except ConfigError as error:
+        # Earlier releases took a quoted path literally, and their data must not seem lost once the quotes are gone.
+        for path in (settings.get(name, "") for name in PATHS):
+            if path.startswith(tuple(QUOTES)) and os.path.exists(os.path.join(path, MetaProperties.FILE)):
+                raise ConfigError(f"{error}, and move the data there from {os.path.abspath(path)}") from None
+        raise
 
 
 def _resolve_config_providers(settings: dict[str, str]) -> dict[str, str]:
@@ -101,14 +138,19 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         config = load_config(options.file, options.override)
         _check_bootstrap_server(config)
         find_host_name(config)
+        # A file's own listeners mean what they mean to Apache Kafka, so that both can run with that file.
+        if options.file is None or "listeners" not in config.given:
+            config.loopback_hosts = loopback.loopback_hosts(config)
         _read_jaas_file(config)
         for line in [*sources.foreign(os.environ), *config.without_effect(), *config.doubtful_paths(windows=os.name == "nt")]:
             log.warning(line)
-        metrics = _metrics_address(options.metrics)
+        metrics = _metrics_address(options.metrics, config)
         if metrics is not None and metrics[1] and metrics[1] in [endpoint.port for endpoint in config.listeners]:  # [1]: port
             raise ConfigError(
                 f"the port {metrics[1]} is that of a listener; metrics need one of their own (--metrics, {METRICS})"
             )
+        prepare_directory(config, log.warning)
+        log.info("the data is in %s", config.log_directory)
         run(config, _cluster_id(config), on_ready, world, metrics=metrics, short_waits=options.short_waits)
     except (ConfigError, StartError) as error:
         print(f"tinykraft start: {_explain(error)}", file=sys.stderr)
@@ -162,17 +204,15 @@ def _log_level() -> str:
     return level
 
 
-def _metrics_address(option: str | None) -> Address | None:
+def _metrics_address(option: str | None, config: BrokerConfig) -> Address | None:
     """Return the address from --metrics or the environment, or None if metrics are not served."""
     name, text = ("--metrics", option) if option is not None else (METRICS, os.environ.get(METRICS, ""))
     if not text and option is None:
         return None
     found = re.fullmatch(r"(\[[^]]+\]|[^:]*):(\d{1,5})", text)  # HOST:PORT or [IPv6]:PORT
     if found is None or int(found[2]) > PORT_MAX:
-        raise ConfigError(
-            f"{name}={text} is not allowed: it takes HOST:PORT, such as 127.0.0.1:9404; an empty HOST is every IPv4 address"
-        )
-    return found[1].strip("[]"), int(found[2])
+        raise ConfigError(f"{name}={text} is not allowed: it takes HOST:PORT, such as 127.0.0.1:9404")
+    return found[1].strip("[]") or loopback.metrics_host(config), int(found[2])
 
 
 def _cluster_id(config: BrokerConfig) -> str | None:

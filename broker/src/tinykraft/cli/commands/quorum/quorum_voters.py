@@ -11,6 +11,7 @@ from tinykraft_wire.protocol.messages.remove_raft_voter import RemoveRaftVoterRe
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft.cli.client.retrying import with_retries
+from tinykraft.cli.commands.node.data_directory import default_directory, names_a_directory
 from tinykraft.cli.commands.node.initial_voters import parse_directory_id
 from tinykraft.cli.commands.node.start import find_host_name
 from tinykraft.cli.commands.quorum.features import api_versions
@@ -56,6 +57,8 @@ def _identity(settings: Mapping[str, str], file: str) -> tuple[BrokerConfig, Met
     if directory := settings.get("metadata.log.dir") or settings.get("log.dirs", "").split(",")[0]:
         own["log.dirs"] = directory
     try:
+        if not names_a_directory(own):
+            own["log.dir"] = default_directory().as_posix()
         config = BrokerConfig(own)
         if not config.is_controller:
             raise ConfigError("process.roles does not include controller")
