@@ -1,5 +1,6 @@
 """Conformance tests that every broker setting is described, stored and validated as by Apache Kafka."""
 
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -27,6 +28,8 @@ KAFKA_SETTINGS = [line.split() for line in (Path(__file__).parent / "testdata/br
 BROKER_1, ALL_BROKERS = "1", ""  # Resource names. The empty name is the default for all brokers.
 RELOGIN = "sasl.kerberos.min.time.before.relogin"  # An arbitrary dynamic setting.
 KEY_STORE_PREFIXES = ("ssl.key.", "ssl.keystore.", "ssl.truststore.")  # These settings can be changed only for a named listener.
+# Of the security settings, tinykraft stores only those that it applies, and those of Kerberos and of a login's refresh.
+SECURITY = re.compile(r"listener|ssl\.|principal\.|sasl\.(?!kerberos|login\.refresh)|max\.connections\.per\.ip\.overrides")
 # For settings whose described value cannot be set.
 VALUES = {
     "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -82,7 +85,7 @@ def test_every_setting_has_kafkas_type_flags_and_nullability(raw: Raw) -> None:
 
 
 @pytest.mark.parametrize("broker", [BROKER_1, ALL_BROKERS], ids=["one broker", "all brokers"])
-def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, broker: str) -> None:
+def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, target: Target, broker: str) -> None:
     current, values, shown = describe(raw, BROKER_1), {}, {}
     for base, kind, mode, *_ in KAFKA_SETTINGS:
         name = f"listener.name.other.{base}" if base.startswith(KEY_STORE_PREFIXES) else base
@@ -91,6 +94,9 @@ def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, broker: str) -> 
         if mode == "read-only" or (mode == "per-broker" and broker == ALL_BROKERS):
             # "*" replaces an empty value, because only Kafka refuses an empty cordoned.log.dirs for all brokers.
             assert alter(raw, broker, {name: value or "*"}) == "INVALID_REQUEST", name
+        elif target.name == "ours" and SECURITY.match(name):
+            # A known difference; see docs/testing.md.
+            assert alter(raw, broker, {name: value}) == "INVALID_REQUEST", name
         elif name != "min.insync.replicas":
             values[name], shown[name] = value, None if kind == "password" else value
             if kind not in ("string", "list", "password"):
@@ -116,7 +122,7 @@ def test_a_bad_value_is_refused(raw: Raw, broker: str, name: str, value: str) ->
     assert alter(raw, broker, {name: value}) == "INVALID_REQUEST"
 
 
-@pytest.mark.parametrize("name", ["no.such.setting", "listener.name.other.plain.sasl.jaas.config"])
+@pytest.mark.parametrize("name", ["no.such.setting", "listener.name.other.plugin.password"])
 def test_possibly_secret_setting_is_stored_but_not_shown(raw: Raw, name: str) -> None:
     assert alter(raw, BROKER_1, {name: "s3cret"}) == "NONE"
     wait_until(lambda: name in stored(raw, BROKER_1), "the setting to be described")

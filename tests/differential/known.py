@@ -319,10 +319,10 @@ KNOWN = (
         "Try your broker configuration on Kafka.",
     ),
     Known(
-        "Most [run-time changes](broker.md#changing-settings-at-run-time) of listeners, SASL and TLS are only "
-        "stored, and Java classes are not loaded.",
+        "Most [run-time changes](broker.md#changing-settings-at-run-time) of listeners, SASL and TLS are "
+        "refused, and Java classes are not loaded.",
         "It validates and applies them.",
-        "Give such settings at start-up, and try your scripts on Kafka.",
+        "Give such settings at start-up.",
     ),
     Known(
         "A member that waits for partitions is told to ask again within 250 ms.",

@@ -28,8 +28,8 @@ def test_per_listener_value_overrides_the_general_one() -> None:
 
 
 def test_setting_for_an_unknown_listener_is_reported() -> None:
-    assert config({"listener.name.outr.ssl.client.auth": "required"}).without_effect() == [
-        "listener.name.outr.ssl.client.auth has no effect: the listeners are outer, in_side, controller"
+    assert config({"listener.name.outr.max.connections": "5"}).without_effect() == [
+        "listener.name.outr.max.connections has no effect: the listeners are outer, in_side, controller"
     ]
 
 
@@ -98,3 +98,23 @@ def test_multi_line_secret_without_backslashes_is_not_shown_in_the_error() -> No
     with pytest.raises(ConfigError) as raised:
         config(combine(text, {}, []))
     assert "s3cret" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("protocols", "name", "message"),
+    [
+        ("OUTER:SSL", "listener.name.outr.ssl.client.auth", "names none of the listeners outer, in_side, controller"),
+        ("OUTER:SSL", "listener.name.outer.plain.ssl.client.auth", "names none of the listeners"),
+        ("OUTER:PLAINTEXT", "listener.name.outer.ssl.client.auth", "needs TLS, but the listener has PLAINTEXT"),
+        ("OUTER:SASL_SSL", "ssl.client.auth", "set listener.name.outer.ssl.client.auth=required to demand certificates"),
+    ],
+)
+def test_ignored_demand_for_certificates_stops_the_start(protocols: str, name: str, message: str) -> None:
+    with pytest.raises(ConfigError, match=message):
+        config({"listener.security.protocol.map": f"{protocols},IN_SIDE:PLAINTEXT,CONTROLLER:PLAINTEXT", name: "required"})
+
+
+def test_security_setting_for_a_listener_of_other_nodes_is_accepted() -> None:
+    protocols = "OUTER:SSL,IN_SIDE:PLAINTEXT,CONTROLLER:PLAINTEXT,OTHER:SSL"
+    shared = config({"listener.security.protocol.map": protocols, "listener.name.other.ssl.client.auth": "required"})
+    assert shared.listener_value("OUTER", "ssl.client.auth") == "none"

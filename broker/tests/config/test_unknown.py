@@ -48,7 +48,7 @@ def test_an_unknown_name_gives_a_warning_without_its_value(source: str, name: st
 @pytest.mark.parametrize(
     ("name", "meant"),
     [
-        ("authorizer.class", "authorizer.class.name"),
+        ("ssl.client.aut", "ssl.client.auth"),
         ("listener", "listeners"),
         ("listner.name.plaintext.ssl.client.auth", "ssl.client.auth"),
         ("sasl.oauthbearer.expected.audiences", "sasl.oauthbearer.expected.audience"),
@@ -61,6 +61,12 @@ def test_misspelt_security_setting_stops_the_start_unless_it_is_a_variable(sourc
     assert "s3cret" not in str(refusal.value)
     (line,) = startup_warnings("variable", name, "SSL-s3cret")
     assert (f"did you mean {meant}?" in line, "INSECURE" in line, "s3cret" in line) == (True, True, False)
+
+
+@pytest.mark.parametrize("source", ["file", "variable", "override"])
+def test_misspelt_authorizer_always_stops_the_start(source: str) -> None:
+    with pytest.raises(ConfigError, match=r"^authorizer\.class .*did you mean authorizer\.class\.name"):
+        startup_warnings(source, "authorizer.class", "x")
 
 
 @pytest.mark.parametrize("source", ["file", "variable", "override"])

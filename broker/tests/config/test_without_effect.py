@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
-from tinykraft.config import BrokerConfig
+from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.definitions import BY_NAME, TOPIC_SETTINGS
 from tinykraft.config.groups import GROUP_SETTINGS
 from tinykraft.config.later import LATER, TUNING
@@ -40,10 +40,15 @@ def test_the_manual_lists_every_setting_without_effect() -> None:
     assert listed("Group") == {name for name, setting in GROUP_SETTINGS.items() if setting.without_effect}
 
 
+def test_turning_compaction_off_is_refused_because_it_would_go_on() -> None:
+    with pytest.raises(ConfigError, match=r"^log\.cleaner\.enable is a setting of Apache Kafka that is not supported"):
+        BrokerConfig(SHIPPED | {"log.cleaner.enable": "false"})
+
+
 def test_one_warning_names_them_all_at_the_start_and_in_the_fixtures() -> None:
-    given = {"num.io.threads": "16", "log.cleaner.threads": "2", "log.cleaner.enable": "false", "num.partitions": "2"}
+    given = {"num.io.threads": "16", "log.cleaner.threads": "2", "background.threads": "2", "num.partitions": "2"}
     line = (
-        "these settings have no effect: log.cleaner.enable, log.cleaner.threads (only Apache Kafka has its feature); "
+        "these settings have no effect: background.threads, log.cleaner.threads (only Apache Kafka has its feature); "
         "num.io.threads (one event loop does the work)"
     )
     assert BrokerConfig(SHIPPED | given).without_effect() == [line]

@@ -85,19 +85,19 @@ def test_changed_producer_id_expiration_is_used(machines: Machines, monkeypatch:
 def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("DEBUG")
     _warn_once.cache_clear()  # Forget the warnings that earlier tests have caused.
-    shown = {"sasl.kerberos.min.time.before.relogin": "58000", "ssl.provider": "own", "ssl.client.auth": "required"}
+    shown = {"sasl.kerberos.min.time.before.relogin": "58000", "sasl.login.refresh.buffer.seconds": "7"}
     # These values must never be logged. The misspelling in the last name is deliberate.
-    secret = dict.fromkeys(["sasl.jaas.config", "listener.name.other.ssl.key.password", "log.retenton.ms"], "s3cret")
+    secret = dict.fromkeys(["listener.name.other.plugin.password", "log.retenton.ms"], "s3cret")
     assert alter(machines, "2", {**shown, **secret}) is ErrorCode.NONE
     machines[2].stop()
     machines.start(2)
     assert {name: described(machines, 2, name)[0] for name in shown} == shown
-    lacking = ("sasl.kerberos.min.time.before.relogin", "ssl.provider")
+    lacking = ("sasl.kerberos.min.time.before.relogin", "sasl.login.refresh.buffer.seconds")
     assert caplog.text.count(f"these settings have no effect: {', '.join(lacking)} (") == 2, "once for each start"
     assert tuple(name for name in shown | secret if f"has no effect on this broker: {name}" not in caplog.text) == lacking
     assert ("did you mean log.retention.ms?" in caplog.text, "s3cret" in caplog.text) == (True, False)
-    # The stored value does not change the effective configuration.
-    assert machines[2].broker.config.changed_by(shown).value("ssl.client.auth") == "none"
+    # A stored value does not change the effective configuration.
+    assert machines[2].broker.config.changed_by({"ssl.client.auth": "required"}).value("ssl.client.auth") == "none"
 
 
 @pytest.mark.ci

@@ -238,6 +238,20 @@ def test_a_node_whose_certificate_has_expired_starts_and_takes_a_new_one(
     cluster.until(lambda: cluster[1].ready)
 
 
+@pytest.mark.parametrize("client_auth", ["required", "requested"])
+def test_client_certificates_need_a_trust_store(tmp_path: Path, client_auth: str) -> None:
+    cluster = Secured(tmp_path, {"ssl.client.auth": client_auth, "ssl.truststore.certificates": ""})
+    with pytest.raises(ConfigError, match=f"ssl.client.auth={client_auth} needs ssl.truststore.location"):
+        cluster[1].start()
+
+
+def test_quotes_are_named_if_a_password_does_not_fit(tmp_path: Path) -> None:
+    cluster = Secured(tmp_path, {"ssl.key.password": '"s3cret"'})
+    cluster.install(1, cluster.authority.issue("b1", ["b1"], password="s3cret"))
+    with pytest.raises(ConfigError, match=r"is wrong.*; quotes are part of .* remove those of ssl\.key\.password$"):
+        cluster[1].start()
+
+
 def test_with_sasl_certificates_are_asked_for_only_by_the_listeners_own_setting() -> None:
     settings = SHIPPED | {"listener.security.protocol.map": "PLAINTEXT:SASL_SSL,CONTROLLER:SSL", "ssl.client.auth": "required"}
     own = settings | {f"{PREFIX}ssl.client.auth": "requested"}
@@ -289,9 +303,12 @@ def test_key_store_can_be_replaced_by_dynamic_settings(cluster: Secured, caplog:
     refusals = {
         "ssl.key.password is wrong": cluster.alter(change | {f"{PREFIX}ssl.key.password": "s3cret?"}),
         "broker id must be specified": cluster.alter(change, broker=""),
+        "Send the change to broker 2 itself": cluster.alter(change, broker="2"),
+        f"Use {PREFIX}{KEY_STORE} or": cluster.alter({f"listener.name.plain.{KEY_STORE}": "/new.pem"}),
+        "names no listener with TLS": cluster.alter({f"{PREFIX}plain.{KEY_STORE}": "/new.pem"}),
         "using the listener prefix": cluster.alter({KEY_STORE: "/new.pem"}),
         "Cannot update these configs dynamically": cluster.alter({"ssl.allow.dn.changes": "true"}),
-        "trust store cannot be removed": cluster.alter({f"{PREFIX}ssl.truststore.certificates": ""}),
+        "needs ssl.truststore.location": cluster.alter({f"{PREFIX}ssl.truststore.certificates": ""}),
     }
     for message, response in refusals.items():
         assert (response.error_code, message in response.error_message) == (ErrorCode.INVALID_REQUEST, True), response

@@ -108,7 +108,7 @@ def test_misspelt_or_empty_variable_never_enables_unsigned_tokens(monkeypatch: p
 def test_unknown_variable_that_weakens_nothing_does_not_stop_the_listener(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    for name in ("AUTHORIZER_CLASS", "SASL_MECHANISM", "SASL_OAUTHBEARER_CONFIG"):
+    for name in ("SSL_TRUSTSTORE_LOCATON", "SASL_MECHANISM", "SASL_OAUTHBEARER_CONFIG"):
         monkeypatch.setenv(f"KAFKA_{name}", "x")
     assert with_unsigned_token(offers({})["OAUTHBEARER"]).user == "alice"
     monkeypatch.setenv("KAFKA_SASL_OAUTHBEARER_EXPECTED_AUDIENCES", "kafka")

@@ -35,7 +35,7 @@ from tinykraft.config.listeners import (
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
 from tinykraft.config.setting import HIDDEN, ConfigError, Setting
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED, VOTERS
-from tinykraft.config.unknown import JWKS_URL, ignored_lines, is_unknown, misspelt_protection, suggestion
+from tinykraft.config.unknown import JWKS_URL, ignored_lines, is_protective, is_unknown, misspelt_protection, suggestion
 from tinykraft.config.without_effect import accepted_at_the_start, warning
 
 if TYPE_CHECKING:
@@ -48,6 +48,7 @@ WARNINGS_MAX = 1000
 SUGGESTIONS_MAX = 2
 PLAINTEXT = SecurityProtocol.PLAINTEXT
 INTER_BROKER_PROTOCOL = "security.inter.broker.protocol"
+CLIENT_AUTH = "ssl.client.auth"
 PATHS = ("log.dirs", "log.dir", "metadata.log.dir")
 # Shell syntax that is not expanded in a path, each with advice for the user.
 NOT_EXPANDED = (
@@ -163,6 +164,8 @@ class BrokerConfig:
         self._check()
         for name in self._ignored:
             self._check_unknown(name, settings[name])
+        self._check_overrides()
+        self._check_client_auth()
         # Whether this node joins an existing quorum via the bootstrap servers. The CLI clears it if they resolve to this node.
         self.joins_quorum = not self.voters and self._names_another_controller()
 
@@ -196,7 +199,7 @@ class BrokerConfig:
             elif setting.without_effect:
                 continue  # `node.ignored_settings` names these in one warning.
             elif not setting.dynamic:
-                _warn_once(f"{name} is not applied, even after a restart: give it in the broker's file or variables")
+                _warn_once(f"{name} belongs in the broker's file or variables; delete the stored value")
             elif name not in BY_NAME and not any(is_override_of(setting.name, listener) for listener in self._protocols):
                 _warn_once(f"{name}: the listeners are {', '.join(self._protocols).lower()}")
             elif (value := _read(setting.parse_change, setting.normalized(text), None)) is not None:
@@ -299,7 +302,37 @@ class BrokerConfig:
         if meant is not None and self._would_protect(meant):
             raise ConfigError(
                 f"{name} is not a setting of a broker; did you mean {meant}? Ignoring it could leave the broker open: "
-                "correct or remove it, in the file or the overrides"
+                "correct or remove it"
+            )
+
+    def _check_overrides(self) -> None:
+        """Raise ConfigError for a security setting whose prefix names no listener, unless this node would not need it."""
+        # One file may serve several roles, so the listeners of other nodes count too.
+        mapped = [pair.partition(":")[0].strip() for pair in self.value(PROTOCOL_MAP)]
+        listeners = [*self._protocols, *mapped, *self.controller_listener_names, self.value("inter.broker.listener.name")]
+        for name in self.given:
+            base = base_name(name)
+            is_stray = base != name and not any(is_override_of(name, listener) for listener in listeners)
+            if is_stray and is_protective(base) and self._would_protect(base):
+                raise ConfigError(
+                    f"{name} names none of the listeners {', '.join(self._protocols).lower()}. "
+                    "Ignoring it could leave the broker open: correct or remove it. In a variable, a listener's _ is written __"
+                )
+
+    def _check_client_auth(self) -> None:
+        """Raise ConfigError if client certificates are required, and yet no listener would ask for one."""
+        for listener in filter(self.listens_on, self._protocols):
+            name, protocol = override_name(listener, CLIENT_AUTH), self._protocols[listener]
+            if self.given.get(name) == "required" and not protocol.uses_tls:
+                raise ConfigError(f"{name}=required needs TLS, but the listener has {protocol}: change {PROTOCOL_MAP}")
+        if self.value(CLIENT_AUTH) != "required" or SecurityProtocol.SSL in self._protocols.values():
+            return
+        # As in Kafka (KIP-684), a listener with SASL ignores the setting without its own prefix.
+        names = [override_name(listener, CLIENT_AUTH) for listener in filter(self.listens_on, self.tls_listener_names)]
+        if missing := [name for name in names if name not in self.given]:
+            raise ConfigError(
+                f"{CLIENT_AUTH}=required does not apply to listeners with SASL: set {missing[0]}=required to demand "
+                f"certificates there, or remove {CLIENT_AUTH} if the login is enough"
             )
 
     def _would_protect(self, name: str) -> bool:

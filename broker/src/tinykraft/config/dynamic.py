@@ -1,8 +1,8 @@
 """Decides which broker settings can be stored at run time, and with which values. Source: ``DynamicBrokerConfig``.
 
-For compatibility, the metadata stores every name that Apache Kafka 4.3 would store, even an unknown one. Only settings marked
+For compatibility, the controller stores every name that Apache Kafka 4.3 would store, even an unknown one. Only settings marked
 `dynamic` take effect (`BrokerConfig.changed_by`). The rest, such as `_STORED_ONLY`, are never applied, so they cannot prevent a
-start.
+start. The node that gets a client's request first refuses the security settings among them (`security_changes`).
 """
 
 import re
@@ -14,11 +14,10 @@ from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.group_definitions import bound_names
 from tinykraft.config.later import base_name, later_setting
-from tinykraft.config.listeners import LISTENER_PREFIX, PROTOCOL_MAP, find_override
+from tinykraft.config.listeners import LISTENER_PREFIX, find_override
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.config.setting import ConfigError, Password, Setting
 
-LISTENER_SETTINGS = ("listeners", PROTOCOL_MAP)
 _STORED_ONLY = """
 config.providers listener.security.protocol.map listeners max.connection.creation.rate max.connections.per.ip.overrides
 principal.builder.class sasl.enabled.mechanisms sasl.jaas.config sasl.mechanism.inter.broker.protocol ssl.cipher.suites
@@ -86,15 +85,6 @@ def stored_text(name: str, text: str) -> str:
     if isinstance(value, Password):
         return value.value
     return setting.render(value) if setting.when_negative is not None and text.strip().startswith("-") else text
-
-
-def check_listeners(broker: BrokerConfig, stored: Mapping[str, str]) -> None:
-    """Raise ConfigError if the node could not start with these `LISTENER_SETTINGS`, or a listener would change its protocol."""
-    static = {name: broker.given_text(name) or "" for name in broker.given}
-    changed = BrokerConfig(static | {name: stored[name] for name in LISTENER_SETTINGS if name in stored})
-    for name in (endpoint.name for endpoint in changed.listeners):
-        if broker.listens_on(name) and changed.security_protocol(name) != broker.security_protocol(name):
-            raise ConfigError(f"Security protocol cannot be updated for existing listener {name}")
 
 
 def check_strictly(broker: BrokerConfig, before: Mapping[str, str], after: Mapping[str, str]) -> None:

@@ -117,7 +117,7 @@ def _broker_entry(broker: BrokerConfig, name: str, dynamic: DynamicSettings) -> 
         synonyms = _broker_synonyms(broker, replace(setting, default=None, coarser=""), dynamic)
         synonyms += _broker_synonyms(broker, definition(base), dynamic)
     if base in BY_NAME and is_dynamic(base) and not setting.dynamic:
-        setting = replace(setting, doc=f"{setting.doc} A value that is set at run time is stored, but has no effect.")
+        setting = replace(setting, doc=f"{setting.doc} Unlike in Apache Kafka, it cannot be changed at run time.")
     return _entry(name, setting, None, synonyms, read_only=not is_dynamic(name))
 
 

@@ -118,7 +118,7 @@ DYNAMIC_TUNING = {
 # Refused: they restrict access, protect records, say where data is stored, or load the user's own classes.
 _RELIED_ON = """
 alter.config.policy.class.name client.quota.callback.class config.providers
-create.topic.policy.class.name delegation.token.secret.key
+create.topic.policy.class.name delegation.token.secret.key log.cleaner.enable
 max.connection.creation.rate max.connections.per.ip.overrides
 principal.builder.class remote.log.storage.system.enable security.providers ssl.engine.factory.class ssl.provider
 """

@@ -131,8 +131,9 @@ def _meant(environment: Mapping[str, str]) -> dict[str, str]:
     found = {}
     for name, key in _keys(environment).items():
         text = environment[name]
-        # A misspelt security setting with a listener prefix cannot be a client's. Keep it, so that `BrokerConfig` can refuse it.
-        if text and key.startswith(LISTENER_PREFIX) and is_unknown(key) and misspelt_protection(key, text):
+        meant = misspelt_protection(key, text) if text and is_unknown(key) else None
+        # No client has an authorizer or a listener prefix. Keep such a misspelling, so that `BrokerConfig` can refuse it.
+        if meant and (key.startswith(LISTENER_PREFIX) or meant.startswith("authorizer.")):
             found[key] = text
         # Docker Compose turns `${UNSET}` into an empty variable, so empty means unset, except for strings and lists.
         if is_unknown(key) or (text == "" and not _may_be_empty(key)):

@@ -2,8 +2,8 @@
 
 Kafka ignores such a name, and so does this broker, with a warning. But a misspelt security setting in a file or an override
 prevents the start, because the broker would be less protected than its operator believes. An environment variable may belong to
-another program, so a misspelt one prevents the start only if a listener would accept unsigned tokens (see `sasl.listeners`). No
-message shows a value, since it may be a secret.
+another program, so a misspelt one prevents the start only if no client has such a setting, or if a listener would accept unsigned
+tokens (see `sasl.listeners`). No message shows a value, since it may be a secret.
 """
 
 import re
@@ -43,6 +43,11 @@ def is_unknown(name: str) -> bool:
     return name not in BY_NAME and name not in LATER and name != "broker.id" and not name.startswith("config.providers.")
 
 
+def is_protective(name: str) -> bool:
+    """Whether ignoring this setting, given without a listener's prefix, would widen access."""
+    return bool(_PROTECTIVE.match(name))
+
+
 def misspelt_protection(name: str, text: str) -> str | None:
     """Return the protective setting that an unknown name with this value was probably meant to be, or None."""
     if is_ignored_by_kafka(name) or _OF_OTHERS.match(name):
@@ -52,7 +57,7 @@ def misspelt_protection(name: str, text: str) -> str | None:
     has_prefix = closest(dotted.partition(".")[0], ["listener"], _MISSPELT)
     for candidate in _suffixes(dotted) if has_prefix else [dotted]:
         meant = closest(candidate, _KNOWN, _MISSPELT) or ""
-        if _PROTECTIVE.match(meant) or (meant in _PROTOCOL_SETTINGS and re.search("SSL|SASL", text.upper())):
+        if is_protective(meant) or (meant in _PROTOCOL_SETTINGS and re.search("SSL|SASL", text.upper())):
             return meant
     return JWKS_URL if re.search("oauth|jwk|jwt", dotted) else None  # Without this URL, unsigned tokens are accepted.
 

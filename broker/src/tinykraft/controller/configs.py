@@ -251,7 +251,8 @@ def _check_resource(kind: int, name: str, context: DecisionContext) -> None:
         raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
     if name and not name.isdecimal():
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"Node id must be an integer, but it is: {name}")
-    if name and int(name) not in context.image.brokers:
+    # No broker would read the settings of a name such as 01.
+    if name and name not in map(str, context.image.brokers):
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"No broker with id {name} is registered.")
 
 

@@ -300,6 +300,7 @@ class Broker:
         dynamic = dynamic_broker_settings(after, self.config.node_id)
         if dynamic != dynamic_broker_settings(before, self.config.node_id):
             changed = self.config.changed_by(dynamic)
+            self.security.restrict(dynamic, has_other_nodes=not self.config.is_alone or len(after.brokers) > 1)
             self.acceptor.reconfigure(changed)
             if self.broker_role is not None:
                 self.broker_role.reconfigure(changed)

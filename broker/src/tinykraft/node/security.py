@@ -3,7 +3,7 @@
 Each of the three is imported only if the node uses it.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from tinykraft.authorizer.port import Authorizer
@@ -12,6 +12,8 @@ from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
+from tinykraft.config.broker import CLIENT_AUTH
+from tinykraft.config.security_changes import stored_value
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.storage.port import Storage
@@ -27,15 +29,30 @@ class NodeSecurity:
     def __init__(
         self, config: BrokerConfig, slices: Slices, storage: Storage, randomness: Randomness, metadata: MetadataPublisher
     ) -> None:
+        self._config = config
         self.authorizer = _authorizer(config, slices.clock, metadata)
         self.tls = _tls_listeners(config, slices, storage)
         self.sasl = _sasl_listeners(config, slices.clock, randomness, lambda: metadata.image)
+        self._offers = {name: listener.offers for name, listener in self.sasl.items()}  # As the settings of the start have them.
         self.to_brokers = self._link(config.inter_broker_listener_name, config, randomness) if config.is_broker else UNSECURED
         self.to_controllers = self._link(config.quorum_listener_name, config, randomness)
 
     def check_stores(self, listener: str, changed: BrokerConfig) -> None:
         """Raises ConfigError if the listener could not use the TLS key store or trust store in the `changed` settings."""
         self.tls[listener].check(changed)
+
+    def restrict(self, stored: Mapping[str, str], *, has_other_nodes: bool) -> None:
+        """Refuse the clients that stored security settings exclude. Only requests to releases up to 1.4.0 can store such."""
+        config = self._config
+        between_nodes = (config.inter_broker_listener_name, config.quorum_listener_name) if has_other_nodes else ()
+        for name, listener in self.sasl.items():
+            from tinykraft.sasl.withdrawn import remaining_offers  # noqa: PLC0415 - loaded only when needed
+
+            listener.offers = remaining_offers(self._offers[name], config, stored, name, serves_nodes=name in between_nodes)
+        # The certificates of other nodes may be valid only for servers, so demanding them could stop the cluster.
+        for name in self.tls.keys() - between_nodes:
+            client_auth = stored_value(config, stored, name, CLIENT_AUTH) or ""
+            self.tls[name].require_certificates(required=client_auth.strip().lower() == "required")
 
     def _link(self, listener: str, config: BrokerConfig, randomness: Randomness) -> LinkSecurity:
         """Return the TLS and login for connections to other nodes' `listener`, from this node's own settings, as in Kafka."""

@@ -59,9 +59,9 @@ def offers_of(
     session_ms = partial(config.listener_value, listener, "connections.max.reauth.ms")
 
     def factory_of(mechanism: str) -> Callable[[], Mechanism]:
-        modules = _modules(config, listener, mechanism)
+        modules = login_modules(config, listener, mechanism)
         if mechanism == PLAIN:
-            return partial(PlainMechanism, _passwords(modules, listener))
+            return partial(PlainMechanism, plain_passwords(modules, listener))
         if mechanism == OAUTHBEARER and not config.listener_value(listener, JWKS_URL, mechanism):
             return partial(UnsignedMechanism, _unsigned_options(config, listener, modules), clock, session_ms(mechanism))
         if mechanism == OAUTHBEARER:
@@ -75,7 +75,7 @@ def offers_of(
 def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> SaslLogin | None:
     """Return how this node logs in at the same listener of other nodes. None if it cannot, but knows of no other node either."""
     in_quorum = listener in config.controller_listener_names
-    setting = CONTROLLER_MECHANISM if in_quorum else INTER_BROKER_MECHANISM
+    setting = mechanism_setting(config, listener)
     mechanism = config.value(setting).upper()
     # A broker-only node need not know which mechanisms the controllers offer.
     enabled = enabled_mechanisms(config, listener) if config.listens_on(listener) else MECHANISMS
@@ -95,6 +95,11 @@ def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> Sas
         return None
 
 
+def mechanism_setting(config: BrokerConfig, listener: str) -> str:
+    """Return the name of the setting that has the mechanism with which nodes log in at this listener."""
+    return CONTROLLER_MECHANISM if listener in config.controller_listener_names else INTER_BROKER_MECHANISM
+
+
 def enabled_mechanisms(config: BrokerConfig, listener: str) -> list[str]:
     names = list(dict.fromkeys(name.upper() for name in config.listener_value(listener, ENABLED)))
     if not names or not set(names) <= set(MECHANISMS):
@@ -104,7 +109,7 @@ def enabled_mechanisms(config: BrokerConfig, listener: str) -> list[str]:
     return names
 
 
-def _modules(config: BrokerConfig, listener: str, mechanism: str) -> list[jaas.LoginModule]:
+def login_modules(config: BrokerConfig, listener: str, mechanism: str) -> list[jaas.LoginModule]:
     """Return the JAAS entries that apply, with those of the mechanism's own login module first."""
     name = override_name(listener, JAAS_CONFIG, mechanism)
     modules = config.jaas_sections.get(f"{listener.lower()}.{SERVER_SECTION}") or config.jaas_sections.get(SERVER_SECTION)
@@ -122,7 +127,7 @@ def _modules(config: BrokerConfig, listener: str, mechanism: str) -> list[jaas.L
     return sorted(own, key=lambda module: module.name != MODULES[mechanism])
 
 
-def _passwords(modules: list[jaas.LoginModule], listener: str) -> Mapping[str, Password]:
+def plain_passwords(modules: list[jaas.LoginModule], listener: str) -> Mapping[str, Password]:
     passwords = {
         option.removeprefix("user_"): Password(value)
         for module in reversed(modules)  # Reversed, so that the first entry for a user wins.
@@ -216,7 +221,7 @@ def _signed_bearer_factory(value: Callable[[str], Any], listener: str, clock: Cl
 
 
 def _login(config: BrokerConfig, listener: str, mechanism: str, randomness: Randomness) -> SaslLogin:
-    modules = _modules(config, listener, mechanism)
+    modules = login_modules(config, listener, mechanism)
     if mechanism == OAUTHBEARER:
         given = {setting.name: config.listener_value(listener, setting.name, mechanism) for setting in OAUTH_CLIENT_SETTINGS}
         texts = {name: value.value if isinstance(value, Password) else value for name, value in given.items()}

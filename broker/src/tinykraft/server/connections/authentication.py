@@ -97,6 +97,7 @@ class Session:
         self.principal: Principal | None = None
         self._has_versions = self._is_raw = False  # Whether ApiVersions was answered, and whether tokens are raw.
         self._mechanism_name = ""
+        self._session_ms = 0  # That of the chosen mechanism, which the listener may cease to offer during the login.
         # Set only while a login is in progress.
         self._mechanism: Mechanism | None = None
         self._ends_ms: int | None = None  # When the session expires; None if it never does.
@@ -196,6 +197,7 @@ class Session:
                 raise _Failure(f"{self.principal} changes the mechanism from {self._mechanism_name} to {name}", reply)
             self.start_timeout()
         self._mechanism_name, self._mechanism, self._is_raw = name, offers[name].begin(), received.version == 0
+        self._session_ms = offers[name].session_ms
         return reply
 
     def _authenticate(self, received: Received, client: Client) -> list[Buffer] | None:
@@ -233,7 +235,7 @@ class Session:
 
     def _begin_session(self, proven: Proven) -> None:
         self._cancel_timeout()
-        limits = [self._listener.offers[self._mechanism_name].session_ms or None]
+        limits = [self._session_ms or None]
         if proven.expires_ms is not None:
             limits.append(max(1, proven.expires_ms - self._clock.wall_ms()))
         if lifetime_ms := min(filter(None, limits), default=0):  # The shorter limit; 0 if there is none.

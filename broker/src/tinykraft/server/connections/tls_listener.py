@@ -14,6 +14,7 @@ from tinykraft_wire.tls.subjects import subject_of
 
 from tinykraft.clock.slices import Slices, WorkPool
 from tinykraft.config import BrokerConfig
+from tinykraft.config.security_changes import ADVICE_ON_STORED
 from tinykraft.network.tls import Side, TlsLayer
 from tinykraft.principal import ANONYMOUS, Principal
 from tinykraft.server.connections.connection import Connection
@@ -48,6 +49,12 @@ class TlsListener:
 
     def reconfigure(self, config: BrokerConfig) -> None:
         self._certificates.reconfigure(config)
+
+    def require_certificates(self, *, required: bool) -> None:
+        """From the next `reconfigure` on, demand client certificates also where the settings of the start do not."""
+        self._certificates.requires_certificates = required
+        if required:
+            log.error("the listener %s has a stored ssl.client.auth that demands certificates: %s", self._name, ADVICE_ON_STORED)
 
     def check(self, config: BrokerConfig) -> None:
         """Raise ConfigError if the key store or trust store of these settings would be rejected."""

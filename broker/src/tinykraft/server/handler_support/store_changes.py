@@ -1,9 +1,10 @@
-"""Validates changes to this broker's TLS key and trust stores, listeners and `cordoned.log.dirs` (closed to new replicas).
+"""Validates changes to security settings, such as TLS key and trust stores, and to `cordoned.log.dirs` (closed to new replicas).
 
 It runs before the request goes to the controller, which cannot see this broker's files (Kafka's ``ConfigAdminManager``).
 With `request.strict.enable`, Kafka's further limits on changes are checked here too.
 """
 
+from collections import Counter
 from typing import Any
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -16,10 +17,11 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft.authorizer.port import ALTER_CLUSTER_CONFIGS
 from tinykraft.config import ConfigError
 from tinykraft.config.definitions import BY_NAME, CORDONED_LOG_DIRS
-from tinykraft.config.dynamic import LISTENER_SETTINGS, check_listeners, check_strictly, definition
+from tinykraft.config.dynamic import check_strictly, definition
 from tinykraft.config.listeners import find_override, is_override_of
 from tinykraft.config.security import STORE_SETTINGS
-from tinykraft.controller.configs import Operation
+from tinykraft.config.security_changes import check_security_change, is_security_setting
+from tinykraft.controller.configs import BROKER_SETTINGS_MAX, NAME_LENGTH_MAX, Operation
 from tinykraft.metadata.image import BROKER_RESOURCE
 from tinykraft.server.services import NodeServices, RequestContext
 
@@ -28,7 +30,8 @@ _Request = AlterConfigsRequest | IncrementalAlterConfigsRequest
 
 
 def refuse_bad_stores(request: _Request, context: RequestContext, broker: NodeServices) -> None:
-    """If this broker's changes are invalid, remove them from the request and add the error to the response."""
+    """If the changes of a broker are invalid, remove them from the request and add the error to the response."""
+    _refuse_security_changes(request, context, broker)
     if broker.config.value("request.strict.enable"):
         for name in ("", str(broker.node_id)):  # The empty name stands for all brokers.
             _refuse_as_kafka_does(request, context, broker, name)
@@ -46,13 +49,10 @@ def refuse_bad_stores(request: _Request, context: RequestContext, broker: NodeSe
     after = before | named if is_incremental else named
     touched = [*named, *(before.keys() - after.keys())]  # The store settings that the request sets or removes.
     cordons = [new for new in configs if new.name == CORDONED_LOG_DIRS and _applies(new, Operation.SET, Operation.APPEND)]
-    listeners = {new.name: new.value or "" for new in configs if new.name in LISTENER_SETTINGS and _applies(new, Operation.SET)}
     try:
-        if touched or cordons or listeners:
+        if touched or cordons:
             # Check the permission before reading any file that the client has named.
             broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
-        if listeners:
-            check_listeners(broker.config, {**stored, **listeners} if is_incremental else listeners)
         for cordon in cordons:
             broker.config.check_cordon(BY_NAME[CORDONED_LOG_DIRS].parse(cordon.value or ""))
         given = {name: text for name, text in after.items() if text is not None}
@@ -64,6 +64,25 @@ def refuse_bad_stores(request: _Request, context: RequestContext, broker: NodeSe
                 broker.check_stores(listener, broker.config.changed_by(given))  # Tries to load the files.
     except (ConfigError, KafkaError) as error:
         _refuse(request, context, own[0], error)
+
+
+def _refuse_security_changes(request: _Request, context: RequestContext, broker: NodeServices) -> None:
+    """Refuse each broker resource that sets a security setting which would not take effect. A deletion passes."""
+    # The controller refuses other brokers, a resource that is named twice, and too many or too long names.
+    known = {"", str(broker.node_id), *map(str, broker.metadata.image.brokers)}
+    resources = [each for each in request.resources if each.resource_type == BROKER_RESOURCE and each.resource_name in known]
+    times = Counter(resource.resource_name for resource in resources)
+    for resource in resources:
+        changed = [config.name[:NAME_LENGTH_MAX] for config in resource.configs if not _applies(config, Operation.DELETE)]
+        names = list(filter(is_security_setting, changed[:BROKER_SETTINGS_MAX]))
+        if not names or times[resource.resource_name] > 1:
+            continue
+        try:
+            broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
+            for name in names:
+                check_security_change(name, resource.resource_name, broker.config)
+        except (ConfigError, KafkaError) as error:
+            _refuse(request, context, resource, error)
 
 
 def _refuse_as_kafka_does(request: _Request, context: RequestContext, broker: NodeServices, name: str) -> None:

@@ -8,7 +8,7 @@ from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestC
 
 
 def handle(request: IncrementalAlterConfigsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
-    # Only this broker can validate some changes, such as those to its TLS stores and listeners. Invalid ones get an error here.
+    # Only this broker can validate some changes, such as those to its security settings. Invalid ones get an error here.
     refuse_bad_stores(request, context, broker)
     # A large request is forwarded in parts. These are the request's field that is split, and the response's field that is joined.
     lists = Lists("resources", "responses")

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
+from tinykraft_wire.client.properties import QUOTES, advice_to_unquote
 from tinykraft_wire.tls import contexts
 from tinykraft_wire.tls.contexts import CIPHER_SUITES, CLIENT_AUTH, IDENTIFICATION, TLS_1_3_SUITES
 from tinykraft_wire.tls.failures import TlsConfigError, explain
@@ -92,6 +93,7 @@ class ListenerCertificates:
         # A broker-only node is only a client of the controller listener, and may do without a key store.
         self._listens = config.listens_on(listener)
         self._config = config
+        self.requires_certificates = False  # Whether a stored `ssl.client.auth` demands them, whatever `config` says.
         self._clock = clock
         self._storage = storage
         self._checked_ms = clock.monotonic_ms()
@@ -105,7 +107,10 @@ class ListenerCertificates:
                 self._warn()
             self._nodes_must_accept = self._listens and self._check_between_nodes()
         except TlsConfigError as error:
-            raise ConfigError(f"the listener {listener} cannot use TLS: {error}") from None
+            # A password in quotes passes `check_quotes`, since it may be meant.
+            quoted = [name for name, text in self._settings(config).items() if text.startswith(tuple(QUOTES))]
+            advice = f"; {advice_to_unquote(quoted)}" if quoted else ""
+            raise ConfigError(f"the listener {listener} cannot use TLS: {error}{advice}") from None
 
     def server_context(self) -> ssl.SSLContext:
         return self._current().server
@@ -148,9 +153,12 @@ class ListenerCertificates:
         else:
             log.info("the listener %s has renewed its certificates", self._listener)
 
+    def _settings(self, config: BrokerConfig) -> dict[str, str]:
+        return tls_settings(config, self._listener) | ({CLIENT_AUTH: "required"} if self.requires_certificates else {})
+
     def _sources(self) -> list[object]:
         """Return the settings and the files' content. Modification times may miss a copy or a Kubernetes symlink swap."""
-        settings = tls_settings(self._config, self._listener)
+        settings = self._settings(self._config)
         found: list[object] = [settings]
         for path in filter(None, (settings[KEY_STORE], settings[TRUST_STORE])):
             try:
@@ -167,8 +175,13 @@ class ListenerCertificates:
         return self._storage.read(path) if size else b""
 
     def _load(self, config: BrokerConfig) -> _Loaded:
-        settings = tls_settings(config, self._listener)
+        settings = self._settings(config)
         loaded = _Loaded(settings, pem_of(settings, self._read))
+        if self._listens and settings[CLIENT_AUTH] != "none" and not loaded.stores.trusted:
+            raise TlsConfigError(
+                f"{CLIENT_AUTH}={settings[CLIENT_AUTH]} needs {TRUST_STORE} with the authority of the clients; "
+                "without a trust store, anybody could log in with a certificate of a public authority"
+            )
         # Create the context now, so that a mistake in the stores does not wait for the first connection.
         _ = loaded.server if self._listens else loaded.client
         return loaded
@@ -207,8 +220,6 @@ class ListenerCertificates:
             log.warning("clients will refuse the certificate of the listener %s: %s", listener, problem)
         if loaded.settings[CLIENT_AUTH] != self._config.listener_value(listener, CLIENT_AUTH):
             log.warning("%s does not apply to a listener with SASL; %s does", CLIENT_AUTH, override_name(listener, CLIENT_AUTH))
-        if loaded.settings[CLIENT_AUTH] != "none" and not loaded.stores.trusted:
-            log.warning("the listener %s has no trust store: it accepts the certificates of every public authority", listener)
         # Python's `ssl` cannot restrict the cipher suites of TLS 1.3, so listing only some of them has no effect.
         if 0 < len(TLS_1_3_SUITES.intersection(contexts.listed(loaded.settings, CIPHER_SUITES))) < len(TLS_1_3_SUITES):
             log.warning("the listener %s allows all suites of TLS 1.3: %s cannot choose among them", listener, CIPHER_SUITES)

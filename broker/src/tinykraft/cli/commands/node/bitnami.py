@@ -83,8 +83,9 @@ def _tls_settings(config: BrokerConfig, environment: Mapping[str, str]) -> dict[
     if not config.tls_listener_names:
         return {}
     found = {} if any(name.startswith("ssl.keystore.") for name in config.given) else _stores(environment)
-    # Like the image, require client certificates by default when its certificate files are used.
-    if client_auth := environment.get("KAFKA_TLS_CLIENT_AUTH") or ("required" if found else ""):
+    # Like the image, require client certificates by default when its certificate files are used. That applies only without SASL.
+    has_listener_without_sasl = bool(set(config.tls_listener_names) - set(config.sasl_listener_names))
+    if client_auth := environment.get("KAFKA_TLS_CLIENT_AUTH") or ("required" if found and has_listener_without_sasl else ""):
         found["ssl.client.auth"] = client_auth
     for listener in config.tls_listener_names:
         if client_auth := environment.get(f"KAFKA_TLS_{listener}_CLIENT_AUTH", ""):
