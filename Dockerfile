@@ -66,6 +66,8 @@ COPY --from=broker-build /opt/venv /opt/venv
 COPY --from=scripts /opt/board /opt/board
 # Data lives where the apache/kafka image keeps it, and belongs to the same user id: either can open it. Mount a volume there.
 ENV KAFKA_LOG_DIRS=/var/lib/kafka/data
+# A published port arrives at the container's own address, although the broker advertises localhost.
+ENV TINYKRAFT_ALL_INTERFACES=1
 EXPOSE 9092
 USER board
 ENTRYPOINT ["/etc/kafka/docker/entrypoint"]
