@@ -28,7 +28,7 @@ def load(directory: Path, text: str) -> BrokerConfig:
         'super.users=User:node; "User:admin"',
         'super.users=User:"admin"',
         'sasl.oauthbearer.expected.audience=kafka, "shop"',
-        'ssl.endpoint.identification.algorithm=""',
+        'ssl.truststore.location="/ca.crt"',
         'listener.name.plaintext.scram-sha-512.connections.max.reauth.ms="5"',
         'config.providers="env"',
     ],
@@ -47,6 +47,7 @@ def test_variables_and_overrides_are_checked_too(monkeypatch: pytest.MonkeyPatch
 
 def test_quotes_that_may_be_meant_stay(tmp_path: Path) -> None:
     config = load(tmp_path, 'ssl.key.password="s3cret"\nsuper.users=User:CN="Doe, Jane"\nmetric.reporters=""\nother.tool="x"')
+    load(tmp_path, 'ssl.endpoint.identification.algorithm=""')
     assert (config.value("ssl.key.password").value, config.super_users) == ('"s3cret"', ['User:CN="Doe, Jane"'])
 
 

@@ -32,6 +32,8 @@ def _is_quoted(name: str, text: str) -> bool:
         return False
     if bare_name != name:
         return True
+    if name.endswith("ssl.endpoint.identification.algorithm"):
+        return False  # It is read without its quotes, because Compose files write its empty value as "".
     kind = definition(name).type
     if name == "super.users":
         return bool(_IN_PRINCIPALS.search(text))
