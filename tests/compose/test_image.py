@@ -117,6 +117,8 @@ def test_image_without_settings_serves_kafkas_scripts_and_stops_cleanly() -> Non
     try:
         wait_until(lambda: "Kafka Server started" in docker("logs", name), "the ready line", TIMEOUT_SECONDS)
         assert docker("logs", name).startswith("ready localhost:9092 ")
+        # A published port needs every interface. The kernel writes 0.0.0.0:9092 in hexadecimal.
+        assert " 00000000:2384 " in docker("exec", name, "cat", "/proc/net/tcp")
         docker("exec", name, "kafka-broker-api-versions", *server)
         created = docker("exec", name, "/opt/kafka/bin/kafka-topics.sh", *server, "--create", "--topic", "orders")
         assert created == "Created topic orders.\n"
