@@ -5,7 +5,7 @@ staff's field `up_to` names the newest report on their page, so that a decision 
 from the database's files: its step "needed" asks whether there is any, and "after" erases it.
 
 A copy is a `ReportedText` row. `erasing.erase_expired()` is the worker's hourly job that blanks expired copies, and
-`erasing.purge_expired` is the purge's step that deletes their rows. `reports.count_cases()` counts the texts with open reports.
+`erasing.delete_erased` is the purge's step that deletes their rows. `reports.count_cases()` counts the texts with open reports.
 """
 
 import io
@@ -263,7 +263,7 @@ def test_staff_see_the_reported_pictures_until_the_copy_is_erased(
 
     dismiss(staff, post)
     time_passes(30)
-    erasing.purge_expired(timezone.now())
+    erasing.erase_due(timezone.now())
     assert stored() == {members_picture.id} and seen_by(staff) == [] and not ReportedPicture.objects.exists()
 
 

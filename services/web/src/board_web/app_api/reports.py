@@ -40,7 +40,7 @@ class ReportsView(MemberView):
         fields = body_of(request, ReportInput)
         if reports.lacks_note(fields["reason"], fields["note"]):
             raise FieldForbidden("note", "the reason `other` needs a note that tells staff what is wrong", "required")
-        subject = subjects.read(fields["kind"], fields["subject_id"], user)
+        subject = subjects.read_for_report(fields["kind"], fields["subject_id"], user)
         if not reports.may_report(user, subject):
             raise FieldForbidden("subject_id", "you cannot report your own text; edit or delete it instead", "own_text")
         try:

@@ -35,10 +35,16 @@ def is_purge_due() -> bool:
     return erasing.needs_purge()
 
 
-def purge_expired(began: datetime) -> None:
+def erase_due(began: datetime) -> None:
     from board_web.moderation import erasing
 
-    erasing.purge_expired(began)
+    erasing.erase_due(began)
+
+
+def delete_erased(began: datetime) -> None:
+    from board_web.moderation import erasing
+
+    erasing.delete_erased(began)
 
 
 class ModerationConfig(ServiceConfig):
@@ -50,7 +56,8 @@ class ModerationConfig(ServiceConfig):
         make_report_closer,
     )
     needs_purge = (is_purge_due,)  # Tells whether a purge (erasing deleted texts from disk) is due.
-    after_purge = (purge_expired,)  # Called during each purge.
+    before_purge = (erase_due,)
+    after_purge = (delete_erased,)
 
     def ready(self) -> None:
         post_save.connect(wake_after_commit, sender="moderation.Removal")

@@ -3,17 +3,14 @@
 import threading
 from contextlib import suppress
 from datetime import datetime, timedelta
-from itertools import chain
 
-from django.conf import settings
 from django.db.models import Min
 from django.utils import timezone
 from servicekit.outbox.leadership import LeaderPeriodic
-from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 
-from board_web.clients.http import Refused, pages_of
-from board_web.moderation import reports
+from board_web.clients.http import Refused
+from board_web.moderation import decisions, erasing, reports
 from board_web.moderation.models import Report
 
 INTERVAL_SECONDS = 2.0
@@ -35,12 +32,10 @@ class ReportCloser(LeaderPeriodic):
         self._oldest, began = Report.objects.filter(is_open=True).aggregate(at=Min("closable_from"))["at"], timezone.now()
         if self._oldest is None:
             return
-        for url in (settings.ARTICLE_URL, settings.COMMENT_URL):
+        for url in decisions.service_urls():
             with suppress(Refused, Unavailable):  # The next run catches up, and the other service need not wait for it.
                 since = max(self._oldest, self._read_until.get(url, self._oldest))
-                # The log begins with the newest decision. With the service key, it includes those on private boards.
-                for decision in chain.from_iterable(pages_of(None, f"{url}/v1/decisions", {}, service_key.headers())):
-                    if datetime.fromisoformat(decision["created_at"]) < since:
-                        break
+                for decision in decisions.since(url, since):
+                    erasing.erase_for(decision)
                     reports.close_for(decision)
                 self._read_until[url] = began - OVERLAP

@@ -34,6 +34,8 @@ class ReportedText(models.Model):
     content = models.TextField(blank=True)
     # The text was blanked. The row stays until the purge (the job that scrubs deleted texts from the database's files) has run.
     is_erased = models.BooleanField(default=False)
+    # A deletion by staff from this time on erases the copy. Null if they have chosen to keep it.
+    erasable_from = models.DateTimeField(null=True, db_default=Now())
 
     class Meta:
         db_table = "reported_text"
@@ -57,6 +59,9 @@ class Report(models.Model):
     reporter = models.ForeignKey(User, on_delete=models.CASCADE, related_name="reports")
     kind = models.CharField(max_length=10, choices=Kind)
     subject_id = models.BigIntegerField()  # The id of the reported post or comment.
+    # The post below which a reported comment stands, and its author. Reports of releases up to 1.4.0 have neither.
+    article_id = models.BigIntegerField(null=True)
+    article_writer_id = models.BigIntegerField(null=True)
     # Who wrote the subject, if that person has an account.
     writer = models.ForeignKey(User, on_delete=models.SET_NULL, null=True, related_name="+")
     reason = models.CharField(max_length=10, choices=Reason)

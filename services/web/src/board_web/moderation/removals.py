@@ -21,7 +21,7 @@ from servicekit.runtime.valkey_errors import log_unless_outage
 from board_web.accounts import revoking
 from board_web.accounts.models import User
 from board_web.clients import writings
-from board_web.moderation import reports
+from board_web.moderation import erasing, reports
 from board_web.moderation.models import Removal
 
 log = logging.getLogger(__name__)
@@ -35,8 +35,12 @@ COUNTED = ("articles", "comments", "likes")  # The fields of `Removal` that coun
 _ANY_UNFINISHED = f"SELECT 1 FROM {Removal._meta.db_table} WHERE clean_at IS NULL OR clean_at < watch_until LIMIT 1"  # noqa: S608 - a model's table
 
 
-def start(person: User, *, by: User, reason: str) -> bool:
+def start(person: User, *, by: User, reason: str, erases_copies: bool) -> bool:
     """Store the job for a suspended user and run its first round. Return whether any posts were removed."""
+    if erases_copies:
+        erasing.close_and_erase(reports.removed_with(person.id))
+    else:
+        erasing.keep(reports.removed_with(person.id))
     now = timezone.now()
     removal = Removal(user=person, staff=by, reason=reason, started_at=now, watch_until=now + WATCH)
     removal.save()

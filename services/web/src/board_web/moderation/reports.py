@@ -102,6 +102,8 @@ def report(
         reporter=user,
         kind=kind,
         subject_id=subject_id,
+        article_id=subject.get("article_id") if subject is not None else None,
+        article_writer_id=subject.get("article_writer_id") if subject is not None else None,
         writer=User.objects.filter(id=writer_id).first(),
         text=_copy(kind, subject_id, subject) if subject is not None else None,
         reason=reason,
@@ -116,7 +118,8 @@ def _copy(kind: Kind, subject_id: int, subject: Mapping[str, Any]) -> ReportedTe
     if earlier_report := _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first():
         return earlier_report.text
     title, content = wording_of(subject)
-    text = ReportedText.objects.create(title=title, content=content)
+    # Staff may have deleted the text since the member's form read it, and then the copy must go too.
+    text = ReportedText.objects.create(title=title, content=content, erasable_from=subject.get("read_at") or timezone.now())
     ids = {address.id for address in picture_addresses.find(text.content)}
     pictures = Picture.objects.filter(owner_id=subject["writer_id"], id__in=ids)
     rows = (ReportedPicture(text=text, picture_id=picture.id, owner_id=picture.owner_id) for picture in pictures)
@@ -182,6 +185,33 @@ def expired_texts() -> QuerySet[ReportedText]:
     return ReportedText.objects.exclude(id__in=retaining.values("text_id"))
 
 
+def about(kind: str, subject_id: int, *, up_to: int | None = None) -> Q:
+    """Match the reports about a post or comment, open or closed, up to the `last_id` that staff saw."""
+    return Q(kind=kind, subject_id=subject_id) & (Q() if up_to is None else Q(id__lte=up_to))
+
+
+def deleted_with(kind: str, subject_id: int) -> Q:
+    """Match the reports about a text that staff delete, and for a post also those about its comments."""
+    return about(kind, subject_id) | (Q(article_id=subject_id) if kind == Kind.ARTICLE else Q())
+
+
+def removed_with(writer_id: int) -> Q:
+    """Match the reports about all texts of a user, and about the comments on their posts."""
+    return Q(writer_id=writer_id) | Q(article_writer_id=writer_id)
+
+
+def deleted_by(action: str, kind: str, subject_id: int) -> Q | None:
+    """Match the reports about the texts that a decision has deleted. Return None for any other decision."""
+    match action:
+        case "delete":
+            return deleted_with(kind, subject_id)
+        case "remove_articles":
+            return Q(kind=Kind.ARTICLE, writer_id=subject_id) | Q(article_writer_id=subject_id)
+        case "remove_comments":
+            return Q(kind=Kind.COMMENT, writer_id=subject_id)
+    return None
+
+
 def dismiss(kind: Kind, subject_id: int, *, by: User, up_to: int | None = None) -> None:
     """Close the reports without changing the post or comment. If any was open, add a decision to the moderation log."""
     decision = log.draft("dismiss", kind, subject_id, staff_id=by.id, article_id=subject_id if kind == Kind.ARTICLE else None)
@@ -194,7 +224,7 @@ def dismiss(kind: Kind, subject_id: int, *, by: User, up_to: int | None = None) 
 
 def close(kind: Kind, subject_id: int, *, up_to: int | None = None) -> int:
     """Close the reports about a post or comment, up to the `last_id` that staff saw. Return how many were open."""
-    return _close(Q(kind=kind, subject_id=subject_id) & (Q() if up_to is None else Q(id__lte=up_to)))
+    return close_all(about(kind, subject_id, up_to=up_to))
 
 
 @contextmanager
@@ -217,19 +247,20 @@ def close_for(decision: Mapping[str, Any]) -> None:
         condition = Q(kind=decision["kind"], subject_id=decision["subject_id"])
     condition &= Q(closable_from__lte=decision["created_at"])
     if _open().filter(condition).exists():  # Most decisions close nothing, and need no write.
-        _close(condition)
+        close_all(condition)
 
 
 def close_about(writer: User) -> None:
-    _close(Q(writer=writer))
+    close_all(Q(writer=writer))
 
 
 def close_without_copy(writer: User) -> None:
     """Close the reports about this user that have no copy, which leave nothing to review once the account is deleted."""
-    _close(Q(writer=writer, text=None))
+    close_all(Q(writer=writer, text=None))
 
 
-def _close(condition: Q) -> int:
+def close_all(condition: Q) -> int:
+    """Close the reports that match, and return how many were open."""
     count = _open().filter(condition).update(is_open=False, note="", closed_at=timezone.now())
     wake_after_commit()  # The worker withdraws the staff's notifications about these reports.
     return count

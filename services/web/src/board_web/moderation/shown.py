@@ -17,7 +17,7 @@ from board_web.moderation.models import Kind
 FIELD = "shown"
 # An older form reports the current text, so that a page left open cannot bring back what was erased long ago.
 MAX_AGE = timedelta(hours=1)
-_FIELDS = (*POST_TEXTS, *COMMENT_TEXTS, "writer_id", "created_at")
+_FIELDS = (*POST_TEXTS, *COMMENT_TEXTS, "writer_id", "created_at", "article_id", "article_writer_id", "read_at")
 
 
 def sign(subject: Mapping[str, Any], user: User, kind: Kind, subject_id: int) -> str:

@@ -51,6 +51,7 @@ class Correction:
 
     def note_saved(self) -> None:
         """Mark the files as posted. They are then no drafts, so a purge removes those that no text uses."""
+        uses.end_drafts(self.author_id, uses.ids_in(self.text["content"]))
         for upload in self._copied:
             uses.note_seen(upload.owner, {upload.id}, precision=timedelta(0))
 

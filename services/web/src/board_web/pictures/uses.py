@@ -153,3 +153,11 @@ def note_seen(owner: User, picture_ids: set[str], *, precision: timedelta = SEEN
     if outdated_rows.exists():
         with write_lock():
             outdated_rows.update(seen_at=now())
+
+
+def end_drafts(owner_id: int, picture_ids: set[str]) -> None:
+    """Record that these pictures were in a text, which nobody may have opened. A draft's files would outlast the next purge."""
+    drafts = Picture.objects.filter(owner_id=owner_id, id__in=long_list(picture_ids), seen_at=None)
+    if drafts.exists():
+        with write_lock():
+            drafts.update(seen_at=now())

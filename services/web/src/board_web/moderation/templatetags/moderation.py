@@ -1,4 +1,4 @@
-"""Template tags for the staff area: the current sidebar entry, the number of open reports, and pending applicants."""
+"""Template tags for the staff area: the current sidebar entry, the number of open reports, applicants, and erasing."""
 
 from typing import Any
 
@@ -7,7 +7,8 @@ from django.http import HttpRequest
 
 from board_web.accounts import selectors
 from board_web.accounts.models import User
-from board_web.moderation import reports
+from board_web.moderation import erase_choice, reports
+from board_web.moderation.erase_choice import WITH_DECISION, WITH_DELETION
 
 APPLICANTS = 5
 # The entry of the sidebar that a view belongs to.
@@ -46,3 +47,21 @@ def applicants() -> dict[str, Any]:
     # One query fills the cache for all avatars.
     selectors.people_of(applicant.id for applicant in found)
     return {"applicants": found[:APPLICANTS], "has_more": len(found) > APPLICANTS}
+
+
+@register.inclusion_tag("moderation/_erase_choice.html")
+def erase_with_decision(request: HttpRequest, kind: str, subject_id: int | str) -> dict[str, Any]:
+    return erase_choice.context(request, reports.about(kind, int(subject_id)), WITH_DECISION, is_deletion=False)
+
+
+@register.inclusion_tag("moderation/_erase_choice.html")
+def erase_with_deletion(request: HttpRequest, kind: str, subject_id: int | str, *, is_mine: bool) -> dict[str, Any]:
+    if is_mine:  # The comments on one's own post stay.
+        return erase_choice.context(request, reports.about(kind, int(subject_id)), WITH_DECISION, is_deletion=True)
+    return erase_choice.context(request, reports.deleted_with(kind, int(subject_id)), WITH_DELETION, is_deletion=True)
+
+
+@register.inclusion_tag("moderation/_erase_choice.html")
+def erase_with_removal(request: HttpRequest, writer_id: int) -> dict[str, Any]:
+    choice = erase_choice.context(request, reports.removed_with(writer_id), WITH_DELETION, is_deletion=True)
+    return choice | {"is_removal": True}

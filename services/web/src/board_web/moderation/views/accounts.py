@@ -11,7 +11,7 @@ from servicekit.rest.problems import NotFound
 
 from board_web.accounts import former_names, profiles, selectors, standing
 from board_web.accounts.models import User
-from board_web.moderation import removals
+from board_web.moderation import erase_choice, removals
 from board_web.moderation.forms import CHOOSE, SuspendForm
 from board_web.moderation.models import Removal
 from board_web.ui.errors import nobody
@@ -88,7 +88,9 @@ def _suspend(request: HttpRequest, user: User, person: User, form: SuspendForm) 
         form.add_error(None, _("You cannot suspend yourself."))
         return
     standing.suspend(person, by=user, reason=form.cleaned_data["reason"], until=form.until())
-    if form.cleaned_data["remove"] and removals.start(person, by=user, reason=form.cleaned_data["reason"]):
+    if not form.cleaned_data["remove"]:
+        return
+    if removals.start(person, by=user, reason=form.cleaned_data["reason"], erases_copies=erase_choice.erases_deleted(request)):
         OwnWrites(request.session).removed_all_of(person.id)  # Hides the posts from this staff user at once; the lists lag.
 
 

@@ -1,21 +1,29 @@
-"""Staff pages that show the saved copy of a reported text, and list the recently closed reports."""
+"""Staff pages that show and erase the saved copy of a reported text, and list the recently closed reports."""
 
+from django.db.models import Q
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import get_object_or_404, render
-from django.views.decorators.http import require_safe
+from django.urls import reverse
+from django.views.decorators.http import require_http_methods, require_safe
 
 from board_web.accounts import former_names
 from board_web.accounts.models import User
 from board_web.accounts.selectors import people_of
-from board_web.moderation import reports, subjects
-from board_web.moderation.models import ReportedText
+from board_web.moderation import erasing, reports, subjects
+from board_web.moderation.models import Report, ReportedText
 from board_web.moderation.views.staff import CASES, page_number
+from board_web.ui.responses import see_other
 from board_web.ui.signed_in import for_staff
 
 
-@require_safe
+@require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def show(request: HttpRequest, user: User, text_id: int) -> HttpResponse:
+    """Show a copy. A POST erases it, and those in all closed reports about the same post or comment."""
+    if request.method == "POST":
+        if report := Report.objects.filter(text_id=text_id).first():  # There is none if the form is sent twice.
+            erasing.erase(Q(text_id=text_id) | (reports.about(report.kind, report.subject_id) & Q(is_open=False)))
+        return see_other(reverse("moderation:closed", query={"erased": 1}))
     text = get_object_or_404(ReportedText, id=text_id, is_erased=False)
     return render(request, "moderation/copy.html", {"text": text})
 

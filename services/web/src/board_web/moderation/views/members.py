@@ -39,7 +39,7 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
         subject |= {key: with_author[key] for key in ("writer", "has_page", "picture_hash")}
     else:  # The form is new, or its signature is invalid or expired: fetch the current text.
         try:
-            subject = dict(subjects.read(kind, subject_id, user))
+            subject = subjects.read_for_report(kind, subject_id, user)
         except Refused:
             if request.method == "POST" or not reports.has_reported(user, kind, subject_id):
                 raise

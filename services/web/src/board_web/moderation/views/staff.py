@@ -22,7 +22,7 @@ from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
 from board_web.clients.schemas import Article, Comment
-from board_web.moderation import reports, subjects
+from board_web.moderation import erase_choice, reports, subjects
 from board_web.moderation.forms import CHOOSE
 from board_web.moderation.models import Kind
 from board_web.ui import people
@@ -106,6 +106,7 @@ def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, A
 def dismiss(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
     """Close the reports, and leave their subject as it is."""
     reports.dismiss(kind, subject_id, by=user, up_to=_last_seen(request))
+    erase_choice.carry_out(request, user, kind, subject_id, up_to=_last_seen(request))
     return see_other(_origin(request))
 
 
@@ -158,6 +159,7 @@ def _carry_out(request: HttpRequest, user: User, kind: Kind, subject_id: int, fo
     except Unavailable:
         form.add_error(None, _("A service is not responding. Please try again in a moment."))
         return False
+    erase_choice.carry_out(request, user, kind, subject_id, up_to=_last_seen(request))
     if kind == Kind.ARTICLE:
         OwnWrites(request.session).decided(cast("Article", subject))  # Lists lag, so the session remembers the change.
     return True
