@@ -28,7 +28,7 @@ from board_web.clients import board
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Article, Comment, ThreadPage
 from board_web.counting.reading import readers
-from board_web.moderation import subjects
+from board_web.moderation import erase_choice, subjects
 from board_web.moderation.models import Kind
 from board_web.notifications.clearing import clear_thread
 from board_web.pages import audiences, new_comments, thread_reading
@@ -183,6 +183,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             note_posted(user, form)
             if correction:
                 correction.note_saved()
+                erase_choice.carry_out(request, user, Kind.ARTICLE, article_id)
             return see_other(reverse("pages:article", args=[article_id]))
         except Unavailable as error:
             form.add_refusal(error)
@@ -210,10 +211,14 @@ def delete(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     form = ReasonForm(request.POST if request.method == "POST" else None)
     if form.is_valid():
         if not is_mine:
-            subjects.delete(Kind.ARTICLE, article_id, by=user, reason=form.cleaned_data["reason"])
-        elif emptied := board.article_withdraw(user, article_id):
-            OwnWrites(request.session).wrote(emptied)
-            return see_other(reverse("pages:article", args=[article_id]))
+            erases_copies = erase_choice.erases_deleted(request)
+            subjects.delete(Kind.ARTICLE, article, by=user, reason=form.cleaned_data["reason"], erases_copies=erases_copies)
+        else:
+            emptied = board.article_withdraw(user, article_id)
+            erase_choice.carry_out(request, user, Kind.ARTICLE, article_id)
+            if emptied:
+                OwnWrites(request.session).wrote(emptied)
+                return see_other(reverse("pages:article", args=[article_id]))
         OwnWrites(request.session).deleted(article_id)
         return see_other(
             f"{reverse('pages:board', args=[article_board['slug']])}?{DELETED}"

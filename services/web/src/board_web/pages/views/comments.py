@@ -22,7 +22,7 @@ from board_web.clients import board, reader
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Article, Comment, CommentPlace
 from board_web.markup.quoting import quotation
-from board_web.moderation import subjects
+from board_web.moderation import erase_choice, subjects
 from board_web.moderation.models import Kind
 from board_web.pages import audiences, new_comments
 from board_web.pages.composing import Composer
@@ -212,6 +212,7 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
             note_posted(user, form)
             if correction:
                 correction.note_saved()
+                erase_choice.carry_out(request, user, Kind.COMMENT, comment_id)
             return see_other(reverse("pages:comment", args=[comment_id]))
         except Unavailable as error:
             form.add_refusal(error)
@@ -251,8 +252,10 @@ def delete(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
         later_comments = list(dropwhile(lambda other: other["id"] != str(comment_id), page))[1:]
         if is_mine:
             board.comment_delete(user, comment_id)
+            erase_choice.carry_out(request, user, Kind.COMMENT, comment_id)
         else:
-            subjects.delete(Kind.COMMENT, comment_id, by=user, reason=form.cleaned_data["reason"])
+            erases_copies = erase_choice.erases_deleted(request)
+            subjects.delete(Kind.COMMENT, comment, by=user, reason=form.cleaned_data["reason"], erases_copies=erases_copies)
         if later_comments and later_comments[0]["parent_id"] == str(comment_id):
             # A comment with replies stays in the thread as a placeholder, so no notice is needed.
             return see_other(_address(place, f"c{comment_id}"))
