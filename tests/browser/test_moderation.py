@@ -81,3 +81,20 @@ def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedB
     expect(spammer.page.get_by_role("link", name="로그인", exact=True)).to_be_visible()
     # The public moderation log has the three decisions.
     expect(spammer.open("/modlog").locator(".entries li", has_text=spammer.name)).to_have_count(3)
+
+
+def test_deleting_a_reported_post_erases_its_copy(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+    author, member, staff = visitor(), visitor(language="en"), visitor(language="en")
+    board.must("token", staff.join(), "--staff", "--existing")
+    member.join()
+    title = f"Call {author.join()} at 010-5555-0100"
+    member.open(author.write(title).replace("/a/", "/report/article/"))
+    member.page.get_by_label("Reason").select_option("privacy")
+    member.press("Report")
+    card = staff.open("/mod").locator(".case", has_text=title)
+    card.get_by_role("button", name="More decisions").click()
+    card.get_by_role("link", name="Delete").click()
+    expect(staff.page.get_by_label("Erase the copies")).to_be_checked()
+    staff.press("Delete")
+    for path in ("/mod", "/mod/closed"):
+        expect(staff.open(path).locator("main")).not_to_contain_text(title)

@@ -76,6 +76,7 @@ class Member:
 
     def __init__(self, board: EmbeddedBoard, name: str) -> None:
         self._url, self._session = board.urls["web"], requests.Session()
+        self._name = name
         self._session.trust_env = False
         self._session.headers["Connection"] = "close"
         assert board.ask("web", "POST", "accounts", {"name": name, "password": PASSWORD}).ok
@@ -83,6 +84,16 @@ class Member:
 
     def read(self, path: str) -> str:
         return self._session.get(self._url + path, timeout=30).text
+
+    def download(self, path: str) -> bytes | None:
+        response = self._session.get(self._url + path, timeout=30)
+        return None if response.status_code == 404 else response.content
+
+    def ask(self, method: str, path: str, body: bytes | None = None) -> requests.Response:
+        """Send a request to the REST API with a new token of this member."""
+        tokens = self._session.post(f"{self._url}/v1/tokens", json={"name": self._name, "password": PASSWORD}, timeout=30).json()
+        headers = {"Authorization": f"Bearer {tokens['token']}", "Content-Type": "text/plain"}
+        return self._session.request(method, f"{self._url}/v1/{path}", data=body, headers=headers, timeout=30)
 
     def send(self, path: str, form_at: str = "", **fields: str) -> str:
         """Open the form and send it; returns where that leads."""
@@ -262,6 +273,30 @@ def test_the_job_erases_a_reported_text_when_nothing_else_is_due(tmp_path: Path)
         assert board.must("purge", "--job").startswith("purged in ")
         assert not directories_with(REPORTED, board.layout.data)
         assert board.must("purge", "--job").startswith("nothing was deleted")
+
+
+def test_a_deletion_by_staff_erases_the_reported_copies_and_their_files(tmp_path: Path) -> None:
+    """Staff delete one post on its page, and another through the REST API after they have dismissed its report."""
+    with embedded_board(tmp_path, brokers=1) as board:
+        staff, author, reporter = (Member(board, name) for name in ("olga", "minji", "jun"))
+        board.must("staff", "olga")
+        posts, files = [], []
+        for _ in range(2):
+            file = author.ask("POST", "files?name=list.txt", REPORTED.encode()).json()
+            posts.append(author.send("/b/free/new", board="free", title=REPORTED, content=f"{REPORTED} {file['markdown']}"))
+            files.append(file["url"])
+            reporter.send(posts[-1].replace("/a/", "/report/article/"), reason="privacy", note=REPORTED)
+        comment = board.made("comment", "POST", "comments", {"article_id": posts[0].removeprefix("/a/"), "content": REPORTED})
+        reporter.send(f"/report/comment/{comment['id']}", reason="abuse")
+        staff.send(f"{posts[1].replace('/a/', '/mod/article/')}/dismiss", form_at="/mod")
+        assert all(staff.download(file) == REPORTED.encode() for file in files)
+
+        staff.send(f"{posts[0]}/delete")
+        assert staff.ask("DELETE", posts[1].replace("/a/", "articles/")).ok
+        settle(board)
+        board.must("purge")
+        assert not directories_with(REPORTED, board.layout.data)
+        assert [staff.download(file) for file in files] == [None, None]
 
 
 def log_start_offsets(board: EmbeddedBoard) -> list[int]:

@@ -362,7 +362,7 @@ class Club:
             text.is_deleted |= text.writer is person
         for post in self.posts:
             post.remove_like_and_vote(person)
-        self.reports = [report for report in self.reports if report.text.writer is not person]
+        self.reports = [report for report in self.reports if person not in (report.text.writer, report.text.post.writer)]
 
     def delete_account(self, person: Person) -> None:
         person.has_left = True

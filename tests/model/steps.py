@@ -381,6 +381,8 @@ class Steps:
         if self.run.attempt(person, form, call, is_allowed=is_allowed) and person is not text.writer:
             self.run.notifications.decided(text, person, reason)
             self._reports_close(text, person)
+            for reported in [report.text for report in self.club.reports if report.text.post is text]:
+                self._reports_close(reported, person)
         self.run.touch(text)
         return on_page
 
