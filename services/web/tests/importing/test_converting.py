@@ -1,9 +1,11 @@
 """What `manage.py import_archive` keeps and reports, what a dry run does, and how a repeated import repairs an earlier one."""
 
+import base64
 import io
 import json
 import zipfile
 from dataclasses import asdict, replace
+from pathlib import Path
 
 import pytest
 from board_web.accounts.models import User
@@ -17,6 +19,7 @@ from django.core.files.storage import default_storage
 from django.core.management import CommandError, call_command
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
+from photos import SECRET, encoded, exif, opened, photo, scene, shows_scene
 from PIL import Image
 from servicekit.outbox.publishing import now
 from servicekit.upkeep.importing import StoredText
@@ -410,6 +413,56 @@ def test_files_of_any_kind_and_number_are_kept(board):
     assert board.text("See [the date](/files/").content.count("/files/") == 21
     assert zipfile.ZipFile(io.BytesIO(stored_bytes("agm.vcs.zip"))).read("agm.vcs") == b"agm.vcs"
     assert zipfile.ZipFile(io.BytesIO(stored_bytes("more-files.zip"))).namelist() == ["1 19.txt", "2 20.txt"]
+
+
+def published(settings):
+    """Return the content of each stored file, with ZIP files unpacked."""
+    contents = {}
+    for path in filter(Path.is_file, settings.MEDIA_ROOT.rglob("*")):
+        if zipfile.is_zipfile(path):
+            with zipfile.ZipFile(path) as archive:
+                contents |= {name: archive.read(name) for name in archive.namelist()}
+        else:
+            contents[path.name] = path.read_bytes()
+    return contents
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("is_beyond_the_limit", [False, True])
+def test_no_picture_keeps_its_location(board, settings, monkeypatch, is_beyond_the_limit):
+    if is_beyond_the_limit:
+        monkeypatch.setattr("board_web.importing.content.FILES_MAX", 0)
+    left_out = {
+        "torn.jpg": photo()[:-100],
+        "photo.tif": encoded(scene(), "TIFF", exif=exif()),
+        "tiff.pdf": encoded(scene(), "TIFF", exif=exif()),
+        "winmail.dat": b"\x78\x9f\x3e\x22" + photo(),
+        "forwarded.eml": b"Content-Type: image/jpeg\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(photo()),
+    }
+    fax = encoded(scene(), "TIFF")
+    files = {"photo.jpeg": photo(), "misnamed.pdf": photo((80, 60)), "fax.tif": fax, **left_out}
+    for name, data in files.items():
+        (board.work / name).write_bytes(data)
+    board.run(line(id=1, text="Hike", files=list(files)))
+    contents = published(settings)
+    photos = [data for name, data in contents.items() if name.endswith(".jpg")]
+    assert len(contents) == 3 and len(photos) == 2 and fax in contents.values()
+    assert all(shows_scene(opened(data)) and SECRET.encode() not in data and not opened(data).getexif() for data in photos)
+    assert all(f"{name} is not imported" in board.report for name in left_out)
+
+
+@pytest.mark.ci
+def test_picture_that_is_too_large_is_not_zipped_instead(board):
+    Image.new("1", (9000, 9000)).save(board.work / "large.png", exif=exif())
+    board.run(line(id=1, text="Hike", files=["large.png"]))
+    assert "large.png is not imported: the picture is too large" in board.report and not Picture.objects.exists()
+
+
+@pytest.mark.ci
+def test_picture_that_a_mail_declares_as_text_becomes_a_picture(board):
+    archive = mail(1, "Hike", base64.encodebytes(photo()).decode())
+    board.run(archive.replace("Subject:", "Content-Transfer-Encoding: base64\nSubject:"))
+    assert "Namsan" not in board.text("](/pictures/").content
 
 
 def test_file_whose_link_is_cut_off_is_linked_below_the_text(board):

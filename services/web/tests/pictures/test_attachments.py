@@ -33,6 +33,7 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from django.test import Client
 from export_fields import assert_described
 from page_visitor import Visitor
+from photos import SECRET, photo
 from servicekit.outbox.publishing import now
 
 PDF, NAME = b"%PDF-1.7\n" + bytes(30_000), "3월 회의록(최종).PDF"  # "March minutes (final).PDF"
@@ -196,3 +197,13 @@ def test_card_of_a_small_file_does_not_show_the_size_that_the_quota_counts(mina:
     submission = mina.post("/b/free/new", board="free", title="회의", content="", files=SimpleUploadedFile(NAME, PDF[:100]))
     text = mina.get(submission.location).text
     assert f"{NAME} PDF" in text and "KB" not in text
+
+
+@pytest.mark.ci
+def test_a_photo_with_the_name_of_a_document_does_not_keep_its_location(mina: Visitor, api: Client) -> None:
+    refused = upload(api, "scan.pdf", photo())
+    assert (refused.status_code, refused.json()["errors"][0]["code"]) == (400, "misnamed_picture")
+    assert mina.post("/pictures", form_at="/", pictures=SimpleUploadedFile("scan.pdf", photo())).status == 201
+    (name,) = operations.walk(default_storage)
+    with default_storage.open(name) as file:
+        assert name.endswith(".jpg") and SECRET.encode() not in file.read()

@@ -11,12 +11,13 @@ from django.utils.text import Truncator
 from django.utils.translation import gettext as _
 
 from board_web import picture_sizes
-from board_web.importing import fitting
+from board_web.importing import fitting, locations
 from board_web.importing.addresses import CONTROLS
 from board_web.importing.files import FileStore, zipped
 from board_web.importing.message import File, Message, markdown_of
 from board_web.markup import fences
 from board_web.markup.picture_addresses import Address
+from board_web.pictures import converting
 from board_web.pictures.attaching import FILES_MAX, NAME_SHOWN
 from board_web.pictures.refusals import NotTaken
 
@@ -92,9 +93,19 @@ class ContentBuilder:
         ]
         if sum(_size(data) for _name, data in others) > picture_sizes.BYTES_MAX:
             self.losses += [f"{name} is not imported: there are over {count_max} files" for name, _data in others]
-        elif others:
-            self.remarks.append(f"it has over {count_max} files, so the last {len(others)} are in {MORE_FILES_NAME}")
-            self._store_file(MORE_FILES_NAME, zipped([(name, _read(data)) for name, data in others]))
+        elif publishable := self._without_locations(others):
+            self.remarks.append(f"it has over {count_max} files, so the last {len(publishable)} are in {MORE_FILES_NAME}")
+            self._store_file(MORE_FILES_NAME, zipped(publishable))
+
+    def _without_locations(self, files: list[File]) -> list[tuple[str, bytes]]:
+        """Return the files that may go into a ZIP file, and add the others to the losses."""
+        publishable = []
+        for name, data in files:
+            try:
+                publishable.append(locations.without_location(name, _read(data)))
+            except locations.MayHaveLocation as reason:
+                self.losses.append(f"{name} is not imported: {reason}")
+        return publishable
 
     def _public_name(self, name: str) -> str:
         name = CONTROLS.sub("", name)  # The services refuse a text with a NUL or a lone surrogate.
@@ -109,6 +120,9 @@ class ContentBuilder:
             return None
         try:
             stored = self._store_plain_or_zipped(name, data)
+        except locations.MayHaveLocation as hazard:
+            self.losses.append(f"{name} is not imported: {hazard}")
+            return None
         except NotTaken as refusal:
             reason = f"it has more than {picture_sizes.MEGABYTES_MAX} MB"
             if refusal.code == "over_quota":
@@ -120,14 +134,19 @@ class ContentBuilder:
         return stored
 
     def _store_plain_or_zipped(self, name: str, data: bytes) -> _StoredFile:
-        """The board serves only some kinds of files, but any kind within a ZIP file. Raises NotTaken for a lack of room."""
+        """The board serves only some kinds of files, but any kind within a ZIP file.
+
+        Raises NotTaken for a lack of room, and MayHaveLocation.
+        """
         try:
             return _StoredFile(name, self._store.add(name, data))
         except NotTaken as refusal:
             if refusal.code == "over_quota":
                 raise
+            if converting.kind_in(data) is not None:
+                raise locations.unreadable(refusal) from refusal
         zip_name = f"{name}.zip"
-        address = self._store.add(zip_name, zipped([(name, data)]))
+        address = self._store.add(zip_name, zipped([locations.without_location(name, data)]))
         self.remarks.append(f"{name} is attached as {zip_name}, because the board does not take it as it is")
         return _StoredFile(zip_name, address)
 

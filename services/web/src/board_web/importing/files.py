@@ -13,7 +13,7 @@ from django.core.files.uploadedfile import TemporaryUploadedFile
 
 from board_web import picture_sizes
 from board_web.importing.models import Author
-from board_web.markup.picture_addresses import FILE_MEDIA_TYPES, ID_LENGTH, NO_SIZE, Address
+from board_web.markup.picture_addresses import ID_LENGTH, NO_SIZE, Address
 from board_web.pictures import adding, converting, file_names
 from board_web.pictures.attaching import upload_add
 from board_web.pictures.models import COUNTED_BYTES_MIN
@@ -66,10 +66,10 @@ class DryRunFiles:
         extension = file_names.extension_of(name)
         if len(data) > picture_sizes.BYTES_MAX:
             raise NotTaken("too_large")
-        if extension in FILE_MEDIA_TYPES:
-            self._count(f"{file_id}/{name}", len(data))  # Under another name, an attachment is stored again.
-            return Address(file_id, NO_SIZE, extension)
         with _upload(data) as upload:
+            if adding.is_attachment(upload, name):
+                self._count(f"{file_id}/{name}", len(data))  # Under another name, an attachment is stored again.
+                return Address(file_id, NO_SIZE, extension)
             assert upload.file is not None
             with converting.converted(upload.file, converting.kind_of(upload.file), user_id=0) as picture:
                 self._count(file_id, picture.whole.seek(0, os.SEEK_END) + picture.page.seek(0, os.SEEK_END))

@@ -18,6 +18,7 @@ from board_web.importing.charset_codecs import codec_of
 from board_web.importing.charsets import WESTERN, Decoder
 from board_web.importing.escaping import markdown_of
 from board_web.importing.mail_texts import Text, better_of, joined
+from board_web.pictures import converting
 
 ALTERNATIVES_MAX = 5  # With more parts than this, they are shown in sequence instead of being compared.
 # The defects that mean that content may be missing. The parser makes up for the others.
@@ -176,7 +177,10 @@ def _is_file(part: Mail) -> bool:
         return False
     # A "multipart" without parts has a wrong boundary, and is shown as it is.
     is_text = part.get_content_type().startswith(("text/plain", "text/html", "multipart/"))
-    return bool(part.get_filename()) or not is_text
+    if part.get_filename() or not is_text:
+        return True
+    # A part without a type counts as text, and a photo's metadata would be published in it.
+    return _is_base64(part) and converting.is_picture(_content(part))
 
 
 def _is_forwarded(part: Mail) -> bool:

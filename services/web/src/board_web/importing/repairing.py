@@ -16,8 +16,8 @@ from board_web.importing.models import Author, Entry, digest
 from board_web.importing.spool import Spool, Spooled
 from board_web.pictures import uses
 
-# Raise it when a repeated import should convert finished messages again. Releases 1.0.0, 1.1.0 and 1.2.0 have 1, 2 and 3.
-IMPORTER_VERSION = 4
+# Raise it when a repeated import should convert finished messages again. Releases 1.0.0 to 1.4.0 have 1 to 4.
+IMPORTER_VERSION = 5
 AWAITS_REPAIR = 0  # Stands in for the version of a text that must be converted again, as for a file beyond the quota.
 
 

@@ -60,6 +60,8 @@ def attachment_add(owner: User, upload: "UploadedFile[Any]", name: str, key: str
         raise NotTaken("empty")
     if upload.size > picture_sizes.BYTES_MAX:
         raise NotTaken("too_large")
+    if not is_attachment(upload, name):
+        raise NotTaken("misnamed_picture")
     file_id = _id_for(owner, upload, key and f"{key}/{name}")
     if (known := Picture.objects.filter(id=file_id).first()) is not None:
         return known
@@ -67,6 +69,12 @@ def attachment_add(owner: User, upload: "UploadedFile[Any]", name: str, key: str
     with _within_limits(owner):
         attachment = Picture(id=file_id, owner=owner, width=0, height=0, ending=extension, name=name)
         return _store(attachment, {attachment.address.path: File(upload.file, "attachment")})
+
+
+def is_attachment(upload: "UploadedFile[Any]", name: str) -> bool:
+    """Return whether a file is stored unchanged. A picture never is, whatever its name, because it would keep its location."""
+    assert upload.file is not None, "an upload is open until its request ends"
+    return file_names.extension_of(name) in FILE_MEDIA_TYPES and not converting.is_picture(converting.head_of(upload.file))
 
 
 def copy_add(owner: User, original: Picture) -> Picture:
@@ -87,7 +95,7 @@ def copy_add(owner: User, original: Picture) -> Picture:
 
 def find_stored(owner: User, upload: "UploadedFile[Any]", name: str, key: str) -> Picture | None:
     """Return the picture or attachment that this upload has become before, with the same idempotency `key`."""
-    if file_names.extension_of(name) in FILE_MEDIA_TYPES:
+    if is_attachment(upload, name):
         key = f"{key}/{file_names.clean(name)}"
     return Picture.objects.filter(id=_id_for(owner, upload, key)).first()
 

@@ -11,7 +11,7 @@ from django.utils.translation import gettext as _
 from board_web.accounts.models import User
 from board_web.markup.picture_addresses import FILE_MEDIA_TYPES
 from board_web.pictures import file_names, receiving, uses
-from board_web.pictures.adding import attachment_add, picture_add
+from board_web.pictures.adding import attachment_add, is_attachment, picture_add
 from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
 
@@ -54,18 +54,18 @@ def attach(request: HttpRequest, user: User, form: Form) -> None:
 
 
 def upload_add(user: User, upload: "UploadedFile[Any]", key: str | None = None, name: str | None = None) -> Picture:
-    """Store a file as an attachment if it has the extension of one, and otherwise as a picture.
+    """Store a file as an attachment if it has the extension of one and is no picture, and otherwise as a picture.
 
     `name` replaces the upload's own, whose encoding in a form is ambiguous. Raises NotTaken if the upload is refused.
     """
     name = name or upload.name or ""
     extension = file_names.extension_of(name)
-    if extension in FILE_MEDIA_TYPES:
+    if is_attachment(upload, name):
         return attachment_add(user, upload, name, key)
     try:
         return picture_add(user, upload, key)
     except NotTaken as refusal:
-        if refusal.code == "no_picture" and extension not in PICTURE_EXTENSIONS:
+        if refusal.code == "no_picture" and extension not in (*PICTURE_EXTENSIONS, *FILE_MEDIA_TYPES):
             raise NotTaken("file_type") from refusal
         raise
 

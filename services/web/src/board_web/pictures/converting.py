@@ -33,6 +33,8 @@ SIGNATURES = {
     "AVIF": rb"....ftyp((mif1|msf1)(....)+)?avi[fs]",
     "HEIF": rb"....ftyp(hei[cxms]|hev[cxms]|mif1|msf1)",
 }
+TIFF_SIGNATURES = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")  # Most cameras' raw files have one too.
+HEAD_BYTES = 40  # Enough for every signature.
 WAIT_SECONDS, RUN_SECONDS = 240.0, 120.0  # The timeouts for getting the decoder, and for running it.
 # The subprocess gets only the variables that it needs to find Python, its libraries and room for files, and no secrets.
 INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD", "TMPDIR")
@@ -55,12 +57,26 @@ def kind_of(file: IO[bytes]) -> str:
     """Return Pillow's name for the file's format. Raises NotTaken if it is too large, or not a supported picture."""
     if file.seek(0, os.SEEK_END) > picture_sizes.BYTES_MAX:
         raise NotTaken("too_large")
+    kind = kind_in(head_of(file))
+    if kind is None:
+        raise NotTaken("no_picture")
+    return kind
+
+
+def head_of(file: IO[bytes]) -> bytes:
     file.seek(0)
-    head = file.read(40)
-    for kind, signature in SIGNATURES.items():
-        if re.match(signature, head, re.DOTALL):
-            return kind
-    raise NotTaken("no_picture")
+    return file.read(HEAD_BYTES)
+
+
+def kind_in(data: bytes) -> str | None:
+    """Return Pillow's name for the supported format with which these bytes begin, if any."""
+    head = data[:HEAD_BYTES]
+    return next((kind for kind, signature in SIGNATURES.items() if re.match(signature, head, re.DOTALL)), None)
+
+
+def is_picture(data: bytes) -> bool:
+    """Return whether these bytes begin a picture, even a TIFF, which the board does not read."""
+    return kind_in(data) is not None or data.startswith(TIFF_SIGNATURES)
 
 
 def environment() -> dict[str, str]:

@@ -34,6 +34,7 @@ def _reason(code: str) -> str:
     reasons = {
         "no_picture": _("This is not a picture that the board can show. Choose a JPEG, PNG, WebP, GIF, HEIC, AVIF or BMP file."),
         "file_type": _("This kind of file cannot be attached. Put it into a ZIP file, or choose one of these: %(extensions)s."),
+        "misnamed_picture": _("This file is a picture, although its name says otherwise. Add it as a picture."),
         "empty": _("This file is empty. Save it again, or choose another one."),
         "damaged": _("This picture is damaged or incomplete. Save it again, or choose another one."),
         "too_large": _("This is too large. A file, or all that are sent together, may have %(megabytes)d MB."),
