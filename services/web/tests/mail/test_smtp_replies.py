@@ -5,6 +5,7 @@ refusals do, such as a blocked sender.
 """
 
 import base64
+import re
 import smtplib
 
 import pytest
@@ -83,3 +84,21 @@ def test_temporary_codes_and_sending_limits_advise_waiting(error: Exception, is_
     assert ("so wait" in smtp_replies.describe(error, "", "")) == advises_waiting
     with translation.override("en"):
         assert ("Wait, and try the same settings" in smtp_replies.explain(error, "", "")) == advises_waiting
+
+
+@pytest.mark.parametrize(
+    ("error", "english"),
+    [
+        (refusal("RCPT", "451 4.3.0 later"), "The mail server has put off a mail. The server said: 451 4.3.0 later"),
+        (refusal("DATA", "554 later"), "The mail server has not taken a mail. The server said: 554 later"),
+        (refusal("MAIL", "530 later"), "The mail server has not taken a mail. The server said: 530 later"),
+        (smtplib.SMTPAuthenticationError(535, b"later"), "The mail server has not taken a mail. The server said: 535 later"),
+        (OSError("111 later"), "The board could not connect to the mail server: 111 later"),
+    ],
+)
+def test_a_stored_failure_is_explained_in_the_language_of_the_page(error: Exception, english: str) -> None:
+    described = smtp_replies.describe(error, "", "")
+    with translation.override("en"):
+        assert smtp_replies.explain_described(described) == english
+    with translation.override("ko"):
+        assert re.findall("[a-z]+", smtp_replies.explain_described(described)) == ["later"]

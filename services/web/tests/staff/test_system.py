@@ -189,7 +189,12 @@ def test_low_disk_failing_mail_and_open_reports_need_attention(
 ) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=GIB, total=40 * GIB))
     ResetMail.objects.create(
-        task_id=uuid4(), created_at=timezone.now(), user_ids=[], language="en", due_at=timezone.now(), failure="535 <b>no</b>"
+        task_id=uuid4(),
+        created_at=timezone.now(),
+        user_ids=[],
+        language="en",
+        due_at=timezone.now(),
+        failure="the server answered 535 <b>no</b>",
     )
     with unit_of_work():
         report(User.objects.get(), Kind.ARTICLE, 5, writer_id=7, reason="spam", note="")

@@ -17,6 +17,7 @@ _REFUSALS = range(400, 600)
 _TEMPORARY = range(400, PERMANENT)
 CLOSING = 421  # The server takes no mail now, and hangs up. It can be the reply to any command (RFC 5321, 3.8).
 WAIT_ADVICE = "this is usually temporary, so wait before you change any setting"
+CONNECTION_ADVICE = "check scheme, host and port"
 WORDS_MAX = 300  # The most characters of a server's reply that are quoted.
 # Finds an enhanced status code (RFC 3463) such as 5.1.1, and captures its subject and detail: "1.1". The sets below hold those.
 _STATUS = re.compile(r"(?<![\d.])[245]\.(\d{1,3}\.\d{1,3})(?!\.?\d)")
@@ -37,6 +38,8 @@ _ABOUT_POLICY = re.compile(r"relay|auth|log.?in|polic|spam|block|limit|quota|den
 # Providers also report a sending limit with a permanent code, as in Gmail's "550 5.4.5 Daily user sending limit exceeded".
 _ABOUT_LIMIT = re.compile(r"quota|limit|too many|too much|throttl|\brate\b", re.IGNORECASE)
 _ABOUT_SIZE = re.compile(r"size|length|too (big|large|long)", re.IGNORECASE)  # Waiting does not help against such a limit.
+# Finds the server's code and words in each line of `describe` that has them.
+_DESCRIBED_REPLY = re.compile(rf"(?P<code>\b\d\d\d)(\):)? (?P<words>.*?)(; {WAIT_ADVICE})?$")
 _ADDRESS = re.compile(r"""[^\s<>()@]+@[^\s<>()@,;]+""")
 
 
@@ -127,7 +130,21 @@ def describe(error: Exception, username: str, password: str) -> str:
         return f"the server refused user and password ({code}): {words}"
     if isinstance(error, smtplib.SMTPSenderRefused):
         return f"the server refused the sender, or wants encryption or a password first: {code} {words}"
-    return f"the server answered {code} {words}" if code else f"{words}; check scheme, host and port"
+    return f"the server answered {code} {words}" if code else f"{words}; {CONNECTION_ADVICE}"
+
+
+def explain_described(description: str) -> str:
+    """Tell staff in the active language what a stored line of `describe` says. Only the server's own words stay as they are."""
+    if description.endswith(CONNECTION_ADVICE):
+        cause = description.removesuffix(f"; {CONNECTION_ADVICE}")
+        return _("The board could not connect to the mail server: %(cause)s") % {"cause": cause}
+    reply = _DESCRIBED_REPLY.search(description)
+    if reply is None:  # The mailer stores such a line when it has no server.
+        return _("A mail is waiting, because mail is off or paused.")
+    is_deferred = description.endswith(WAIT_ADVICE)
+    event = _("The mail server has put off a mail.") if is_deferred else _("The mail server has not taken a mail.")
+    quotation = _("The server said: %(reply)s") % {"reply": f"{reply['code']} {reply['words']}"}
+    return f"{event} {quotation}"
 
 
 def explain(error: Exception, username: str, password: str) -> str:

@@ -42,7 +42,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 def _mail() -> Finding:
     link = reverse("staff:settings", query={"at": "mail"}, fragment="mail"), _("Mail settings")
     if problem := mail_status.failure():
-        text = _("The mail server does not take the board's mail: %(problem)s") % {"problem": problem}
+        text = smtp_replies.explain_described(problem)
         advice = _("The mail is kept, and tried again. Check the mail settings, and send a test message.")
         if problem.endswith(smtp_replies.WAIT_ADVICE):
             advice = _("The mail is kept, and tried again. Wait, and if this happens often, set a lower daily mail budget.")
