@@ -88,3 +88,10 @@ def test_members_cannot_change_boards(join: Join, services: BoardServices) -> No
     for path in ("/mod/boards", "/mod/boards/free", "/mod/boards/free/position"):
         assert member.post(path, "/rules", slug="hikes", name_ko="산행", position="2").status == 403
     assert [request for request in services.asked if "boards" in request[2]] == []
+
+
+def test_a_name_that_differs_only_in_its_spelling_makes_no_second_board(join: Join) -> None:
+    staff = join("olga", is_staff=True, language="en")
+    assert staff.post("/mod/boards", name_en="Day trips").status == 303
+    for name in ("day trips", "DAY  TRIPS!", "Day-trips"):
+        assert "A board has this name already" in staff.post("/mod/boards", name_en=name).text

@@ -1,5 +1,7 @@
 """Staff pages for creating, editing and reordering boards. The article service stores them, and `board` is its client."""
 
+import re
+import unicodedata
 from typing import Any
 
 from board_rules.reading.policy import EVERYBODY, MEMBERS, STAFF
@@ -76,11 +78,18 @@ class NewBoardForm(BoardForm):
             raise forms.ValidationError(gettext("This address is taken. Please choose another one."))
         name = self.cleaned_data.get("name_en") or self.cleaned_data.get("name_ko", "")
         # A form that is sent twice would otherwise make two boards, and boards are never removed.
-        if not slug and any(name in (existing["name_en"], existing["name_ko"]) for existing in board.boards.all()):
+        taken_names = {_folded(known) for existing in board.boards.all() for known in (existing["name_en"], existing["name_ko"])}
+        if not slug and _folded(name) in taken_names:
             raise forms.ValidationError(gettext("A board has this name already. To make another, give it an address."))
         name_slug: str = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")
         numbered_slugs = (f"board-{number}" for number in range(1, len(taken_slugs) + 2))
         return next(candidate for candidate in (slug, name_slug, *numbered_slugs) if candidate and candidate not in taken_slugs)
+
+
+def _folded(name: str) -> str:
+    """Return what names have in common that differ only in case, spaces, punctuation or Unicode's forms of a letter."""
+    folded = unicodedata.normalize("NFKC", name).casefold()
+    return re.sub(r"[\s.,!?'’_-]", "", folded) or folded
 
 
 class MoveForm(Form):
