@@ -236,6 +236,11 @@ def test_a_status_or_a_remark_unticks_a_person() -> None:
     assert doubts_of(side_by_side) == {"Ann": "", "Max": "The file says “Status: banned”"}
 
 
+def test_the_reason_for_an_unticked_row_quotes_the_remark_rather_than_the_name() -> None:
+    doubts = doubts_of("Name,Email,Remark\nLapsed Larry,l@x.org,resigned in May\nMax (banned),m@x.org,treasurer")
+    assert list(doubts.values()) == ["The file says “Remark: resigned in May”", "The file says “Name: Max (banned)”"]
+
+
 def test_a_title_unticks_the_people_below_it() -> None:
     for title in ("Former members", "Members (former)", "Ex-members", "Banned", "Waiting list", "탈퇴자 명단", "전 회원"):
         for heading in ("", "Name,Email\n", "Full name,E-mail\n"):

@@ -121,7 +121,7 @@ def _doubt(line: Line, columns: Columns, excluding_title: str) -> str:
         return _("Struck out in the file")
     if excluding_title:
         return _("Listed under “%(title)s”") % {"title": excluding_title}
-    excluding_cell = exclusions.excluding_cell(line, columns.status)
+    excluding_cell = exclusions.excluding_cell(line, columns.status, columns.names.used())
     if excluding_cell:
         return _("The file says “%(text)s”") % {"text": excluding_cell}
     if columns.is_email_unclear:

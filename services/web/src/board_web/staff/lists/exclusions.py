@@ -5,6 +5,7 @@ list, and all other text has a deny list. Patterns of headings match `headings.k
 """
 
 import re
+from collections.abc import Collection
 from enum import Enum, auto
 from functools import lru_cache
 
@@ -124,9 +125,10 @@ def title_after(line: Line, title: str, *, is_person: bool) -> str:
     return title
 
 
-def excluding_cell(line: Line, status_column: int | None) -> str:
+def excluding_cell(line: Line, status_column: int | None, name_columns: Collection[int]) -> str:
     """Return the heading and text of the first cell that excludes this person, or "". `status_column` is staff's choice."""
-    for column in sorted(line.cells.keys() | line.heading.keys()):
+    # A name may have such a word by chance, so any other cell is the better reason.
+    for column in sorted(line.cells.keys() | line.heading.keys(), key=lambda column: (column in name_columns, column)):
         heading = line.heading.get(column, "")
         text = line.cell(column)
         if status_column is None:
