@@ -98,8 +98,9 @@ def test_an_edit_never_changes_what_a_vote_means() -> None:
         assert code(edit(path, **change)) == "poll_has_votes"
     assert code(client_of(AUTHOR).patch(path, {"poll": None}, JSON)) == "poll_has_votes"
     assert client_of(AUTHOR).patch(path, {"title": "new"}, JSON).json()["poll"] == POLL
-    assert edit(path, options=["maybe", "no", "yes"]).status_code == 200
-    assert counts(path) == [0, 0, 1]
+    assert code(edit(path, options=["maybe", "no", "yes"])) == "poll_has_votes"
+    assert edit(path, options=["maybe", "yes", "no"]).status_code == 200
+    assert counts(path) == [0, 1, 0]
 
 
 def test_bad_polls_are_refused_and_texts_become_lines() -> None:

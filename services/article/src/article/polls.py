@@ -61,7 +61,8 @@ def _keeps_meaning_of_votes(old: Poll | None, new: Poll | None) -> bool:
     for name in ("question", "multiple", "names_shown"):
         if new[name] != old[name]:
             return False
-    return set(old["options"]) <= set(new["options"])
+    # An option such as "the one above" would change its meaning in another place.
+    return [option for option in new["options"] if option in old["options"]] == list(old["options"])
 
 
 def vote_store(article: Article, user_id: int, options: list[str]) -> bool:
