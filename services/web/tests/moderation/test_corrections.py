@@ -93,3 +93,12 @@ def test_the_page_for_deleting_offers_hiding_until_the_text_is_hidden(staff: Vis
     assert staff.post(hide_url, action="hide", reason="Spam").location == path
     assert stored["hidden_reason"] == "Spam"
     assert "Hide instead" not in staff.get(f"{path}/delete").text
+
+
+def test_only_staff_get_the_edit_forms_of_a_locked_post(join: Callable[..., Visitor], services: BoardServices) -> None:
+    staff, author = join("olga", is_staff=True), join("mina", language="en")
+    post = services.article(writer_id=author.id, locked=True)
+    comment = services.comment(post["id"], writer_id=author.id)
+    for path in (f"/a/{post['id']}/edit", f"/c/{comment['id']}/edit"):
+        page = author.get(path)
+        assert (page.status, staff.get(path).status) == (403, 200) and "This post is locked." in page.text

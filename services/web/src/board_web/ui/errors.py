@@ -70,6 +70,10 @@ def is_about_the_post(refusal: Refused) -> bool:
     return refusal.status == HTTPStatus.GONE or refusal.problem.get("code") in (HIDDEN, LOCKED)
 
 
+def post_is_locked(request: HttpRequest) -> HttpResponse:
+    return _page(request, 403, _("This post is locked."), _("It takes no new comments or edits."))
+
+
 def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
     """Render the error page for a service's 4xx response that the view did not handle."""
     if refusal.status == HTTPStatus.GONE:
@@ -78,7 +82,7 @@ def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
     if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
         return _nothing_here(request)
     if refusal.problem.get("code") == LOCKED:
-        return _page(request, 403, _("This post is locked."), _("It takes no new comments or edits."))
+        return post_is_locked(request)
     if refusal.status == HTTPStatus.FORBIDDEN and (request.method != "POST" or is_about_the_post(refusal)):
         # A post that the reader may not access gives 404, so a 403 means that a moderator has hidden it.
         return _page(request, 403, _("This post was hidden by a moderator."), _("Its author can still read it."))

@@ -40,6 +40,7 @@ from board_web.pages.templatetags.board import option_label
 from board_web.pages.views import polls
 from board_web.pictures.attaching import attach, note_posted
 from board_web.ui import people
+from board_web.ui.errors import post_is_locked
 from board_web.ui.forms import ReasonForm
 from board_web.ui.own_writes import OwnWrites
 from board_web.ui.responses import DELETED, form_page, see_other
@@ -169,6 +170,8 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     if request.method != "POST" or user.is_staff:  # The article service itself checks what a member submits.
         article = board.article_source(article_id, user)  # From the article service, which never lags.
         correction = correction_of(article, user)
+        if article["locked"] and not user.is_staff:
+            return post_is_locked(request)
     form_class = CorrectionForm if correction else EditForm
     if request.method != "POST":
         title = "" if article.get("is_emptied") else article["title"]

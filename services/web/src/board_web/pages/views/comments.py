@@ -32,7 +32,7 @@ from board_web.pages.read_counts import seen_by, visit_of_author
 from board_web.pages.views.articles import COMMENTS
 from board_web.pictures.attaching import attach, note_posted
 from board_web.ui import people
-from board_web.ui.errors import HIDDEN, is_about_the_post
+from board_web.ui.errors import HIDDEN, is_about_the_post, post_is_locked
 from board_web.ui.forms import ReasonForm
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import signed_in, user_of
@@ -199,6 +199,8 @@ def edit(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
         if comment["deleted"]:
             raise Http404
         correction = correction_of(comment, user)
+        if not user.is_staff and board.current_article(int(comment["article_id"]), user)["locked"]:
+            return post_is_locked(request)
     form_class = CommentCorrectionForm if correction else CommentEditForm
     if request.method != "POST":
         form = form_class(initial=comment)
