@@ -218,6 +218,10 @@ def test_a_guests_page_loses_its_texts_when_the_site_closes(scene: Scene, visito
     scene.board.made("article", "PUT", "reading", {"site": "members"}, headers=headers)
     try:
         expect_gone([page], scene.title)
+        # Neither this page nor a new one asks for the stream, which is refused.
+        assert page.evaluate("(listen(), stream)") is None
+        page.reload()
+        assert page.evaluate("(listen(), stream)") is None
     finally:
         scene.board.made("article", "PUT", "reading", {"site": "everybody"}, headers=headers)
 

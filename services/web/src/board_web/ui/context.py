@@ -2,10 +2,12 @@
 
 from typing import Any
 
+from board_rules.reading.policy import MEMBERS
 from django.conf import settings
 from django.http import HttpRequest
 from django.utils.translation import get_language
 
+from board_web.clients import reader
 from board_web.clients.board import boards
 from board_web.live.badges import badges
 from board_web.live.parts import PARTS_ALONE
@@ -39,6 +41,8 @@ def page(request: HttpRequest) -> dict[str, Any]:
         "language": get_language(),
         "languages": settings.LANGUAGES,
         "in_compose": bool(settings.COMPOSE_BROKERS),  # Whether the board runs under Docker Compose.
+        # A members-only site refuses a guest's stream of updates.
+        "has_no_stream": lambda: not request.user.is_authenticated and reader.scope().policy.site == MEMBERS,
         "chosen": choices_of(request),
         # Where the visitor returns to after choosing a language or logging in. Some paths accept only POST.
         "here": request.get_full_path() if request.method == "GET" else request.GET.get("next", cached_reverse("pages:home")),

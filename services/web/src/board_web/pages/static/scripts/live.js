@@ -31,9 +31,11 @@ const SHARED = member ? `live ${member}` : "live";
 const others = new BroadcastChannel(SHARED);
 let watching = null;
 let hasLock = false;
+// A members-only site has no stream for a guest.
+let hasStream = !("noStream" in document.documentElement.dataset);
 
 function listen() {
-  if (watching || document.hidden) return;
+  if (watching || document.hidden || !hasStream) return;
   watching = new AbortController();
   const { signal } = watching;
   connect();
@@ -198,6 +200,7 @@ async function refetch() {
   const response = await fetch(location.href).catch(() => null);
   const text = await response?.text().catch(() => "");
   const page = text && new DOMParser().parseFromString(text, "text/html");
+  if (page && "noStream" in page.documentElement.dataset) hasStream = false;
   if (page && (GONE.includes(response.status) || new URL(response.url).pathname === "/login")) return sayGone(page);
   if (page && response.ok && !page.querySelector("[data-outage]")) return takePage(page);
   current = 0;
