@@ -230,3 +230,17 @@ def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Readi
     finally:
         # Close the database connection of the thread that looked up the sessions.
         badges._threads.submit(connections.close_all).result()
+
+
+@pytest.mark.usefixtures("database")
+def test_a_guest_is_asked_to_log_in_if_a_service_knows_first_that_the_site_has_closed(
+    services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path = f"/a/{services.article()['id']}"
+
+    def refuse(question: Question) -> None:
+        raise Refusal(401, "not_authenticated")
+
+    monkeypatch.setattr(services, "answer", refuse)
+    response = Visitor("en").client.get(path)
+    assert (response.status_code, response["Location"].partition("?")[0]) == (302, "/login")

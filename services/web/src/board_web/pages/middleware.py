@@ -21,6 +21,7 @@ from servicekit.runtime.outages import is_database_outage
 from board_web.clients.http import Refused
 from board_web.markup.picture_addresses import FILE_PREFIX
 from board_web.ui import errors
+from board_web.ui.signed_in import ask_to_log_in
 
 FAST_GZIP_BYTES, FAST_GZIP_LEVEL = 64 << 10, 3  # Responses above this size get this compression level.
 # The Content-Security-Policy. It allows `data:` images, because the icons are data URLs in the stylesheet.
@@ -91,7 +92,9 @@ class PagesMiddleware:
     def process_exception(self, request: HttpRequest, exception: Exception) -> HttpResponse | None:
         """Render an error page for a view's exception. The REST API handles its own errors."""
         if isinstance(exception, Refused):
-            return errors.refused(request, exception)
+            # A service can learn before this process that the site is now for members.
+            log_in = ask_to_log_in(request) if exception.status == HTTPStatus.UNAUTHORIZED else None
+            return log_in or errors.refused(request, exception)
         if isinstance(exception, Unavailable) or is_database_outage(exception):
             return errors.unavailable(request)
         return None
