@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
+import log_guard
 import pytest
 from mail_server import MailServer
 from model import routes
@@ -80,6 +81,8 @@ def club(
 ) -> Iterator[Steps]:
     """Start a board with its first users, yield the steps, and check everything at the end. A failure notes the seed."""
     mail = MailServer()
+    # A step can revoke a member's tokens just while the worker asks for their mail with one.
+    log_guard.expect("web-worker", r"the mail for user \d+ is tried again in .*the token has been revoked")
     # The test learns from the committed offsets that a step's events have arrived.
     settings = mail.environment | {"BOARD_SIGN_UP": "invitation", "BOARD_COMMIT_INTERVAL_MS": "1"} | (environment or {})
     with mail.up(), embedded_board(directory / "data", brokers=1, environment=settings) as board:
