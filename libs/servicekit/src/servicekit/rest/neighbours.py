@@ -1,4 +1,4 @@
-"""An HTTP client for reading from the other services ("neighbours"), with a timeout and the request's correlation id."""
+"""An HTTP client for calling the other services ("neighbours"), with a timeout and the request's correlation id."""
 
 from functools import partial
 from typing import Any
@@ -34,13 +34,20 @@ class Neighbours:
 
         Raises Unavailable if the request fails or has another status than 200.
         """
+        return self._send("GET", url, authorization, query)
+
+    def put(self, url: str, **query: str | int) -> dict[str, Any] | None:
+        """Send a PUT without a body. It returns and raises like `get`."""
+        return self._send("PUT", url, None, query)
+
+    def _send(self, method: str, url: str, authorization: str | None, query: dict[str, str | int]) -> dict[str, Any] | None:
         headers = {HEADER: require_id()}
         if authorization := authorization or self._default_authorization:
             headers |= service_key.headers_for(authorization)
         address, timeout = f"{url}?{urlencode(query)}" if query else url, self._timeout_seconds or TIMEOUT_SECONDS
-        send = partial(self._http.urlopen, "GET", address, headers=headers, timeout=timeout, redirect=False)
+        send = partial(self._http.urlopen, method, address, headers=headers, timeout=timeout, redirect=False)
         try:
-            with tracing.client_span("GET", url, headers):
+            with tracing.client_span(method, url, headers):
                 response = with_reconnect(send, is_idempotent=True)
             if response.status == NOT_FOUND:
                 return None
