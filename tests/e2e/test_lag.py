@@ -32,7 +32,7 @@ def test_removed_texts_are_not_served_while_workers_are_frozen(own_board: Embedd
     wait_until(lambda: all(map(shows_word, paths)), "the word on every route")
     with board.stopped(*workers):
         assert board.ask("article", "PUT", f"articles/{hidden}/hidden", {"reason": "spam"}, headers=staff).ok
-        board.made("article", "DELETE", f"articles/{deleted}", by=AUTHOR)
+        board.made("article", "DELETE", f"articles/{deleted}", headers=staff)
         board.made("article", "DELETE", f"articles/{emptied}/text", by=AUTHOR)
         board.made("comment", "DELETE", f"comments/{last_comment['id']}", by=COMMENTER)
         wait_until(lambda: not any(map(shows_word, {*paths, "/", "/v1/popular"})), "the word to leave every route")

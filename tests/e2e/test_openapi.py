@@ -72,7 +72,6 @@ def _public_again(fuzzed_board: EmbeddedBoard, name: str) -> Iterator[None]:
     if name == "article":
         staff = {"Authorization": f"Bearer {fuzzed_board.staff_token()}"}
         assert fuzzed_board.ask("article", "PUT", "reading", {"site": "everybody"}, headers=staff).ok
-        assert fuzzed_board.ask("article", "PUT", "deletion-policy", {"keeps_comments": False}, headers=staff).ok
         for board_id, reading in fuzzed_board.made("article", "GET", "reading")["boards"].items():
             if reading != "everybody":
                 assert fuzzed_board.ask("article", "PATCH", f"boards/{board_id}", {"reading": "everybody"}, headers=staff).ok

@@ -259,9 +259,7 @@ def scenes(own_board):
         name = f"olga{secrets.token_hex(4)}"
         _, staff = join(connections, name)
         staff.token = own_board.must("token", name, "--staff", "--existing").strip()
-        assert staff.call("web", "PUT", "deletion-policy", {"keeps_comments": True}).status == 200
         yield Scene(connections, staff, uses_pages=True), Scene(connections, staff, uses_pages=False)
-        assert staff.call("web", "PUT", "deletion-policy", {"keeps_comments": False}).status == 200
 
 
 def compare(scenes, step, before):

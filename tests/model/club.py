@@ -250,7 +250,6 @@ class Club:
 
     site: str = EVERYBODY
     # Whether a writer's deletion through the REST API keeps the comments of others, as the pages do.
-    keeps_comments: bool = False
     # Empty until staff choose one.
     name: str = ""
     zone: str = ZONES[0]

@@ -301,7 +301,6 @@ FOR_STAFF = {
         "web",
         """/mod /mod/closed /mod/copy/{text_id} /mod/article/{subject_id} /mod/comment/{subject_id} /mod/u /mod/u/{name}
         /mod/overview /mod/settings /mod/mail /mod/system /mod/backup /mod/list
-        /mod/deletion
         /mod/site /mod/reading /mod/boards /mod/boards/{slug} /mod/sign-up /mod/sign-up/invitations /mod/reset/{name}
         /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /mod/name/{user_id} /a/{article_id}/announce
         /console/actions/reset/{group} /console/actions/delete/{group} /console/actions/send/{topic}""",
@@ -348,7 +347,7 @@ WITHOUT_TEXTS = {
         /v1/articles/{article_id}/text /v1/articles/{article_id}/hidden /v1/articles/{article_id}/locked
         /v1/articles/{article_id}/pinned /v1/articles/{article_id}/board /v1/articles/{article_id}/likes
         /v1/articles/{article_id}/likes/me /v1/writers/{writer_id}/likes /v1/reading
-        /v1/reading/articles /v1/decisions /v1/outbox /v1/articles/{article_id}/votes/me /v1/deletion-policy""",
+        /v1/reading/articles /v1/decisions /v1/outbox /v1/articles/{article_id}/votes/me""",
     ),
     *_routes(
         "comment",

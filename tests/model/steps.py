@@ -317,20 +317,11 @@ class Steps:
     def delete_post(self, pick: Random) -> None:
         post = self._post(pick)
         person, is_allowed = self._actor(pick, lambda person: self.club.is_writer_or_staff(person, post))
-        on_page = self._delete(post, person, pick, is_allowed=is_allowed)
-        if is_allowed and (on_page or self.club.keeps_comments) and person is post.writer:
+        self._delete(post, person, pick, is_allowed=is_allowed)
+        if is_allowed and person is post.writer:
             self._withdrawn(post)
         elif is_allowed:
             post.is_deleted = True
-
-    @step(weight=1)
-    def change_deletion_policy(self, pick: Random) -> None:
-        person, is_allowed = self._actor(pick, lambda person: person.is_staff)
-        keeps_comments = not self.club.keeps_comments
-        form = "/mod/deletion", {"keeps_comments": "on" if keeps_comments else ""}
-        call = "article", "PUT", "deletion-policy", {"keeps_comments": keeps_comments}
-        if self.run.attempt(person, form, call, is_allowed=is_allowed, pick=pick):
-            self.club.keeps_comments = keeps_comments
 
     @step(weight=1)
     def withdraw_post(self, pick: Random) -> None:
@@ -345,7 +336,7 @@ class Steps:
         self.run.touch(post)
 
     def _withdrawn(self, post: Post) -> None:
-        """A post without comments of others goes, unless its thread is closed to its writer or does not answer in a second."""
+        """A post without comments of others goes, unless the comment service does not answer in a second."""
         former, browser = post.mentioned, self.run.browser_of(post.writer)
 
         def is_gone() -> bool:
@@ -357,7 +348,7 @@ class Steps:
                 browser.call("article", "DELETE", f"articles/{post.id}/text?keep=if_commented")
                 expect(is_gone(), f"{post.id} has no comments of others, and was only emptied")
 
-        if post.has_comments_of_others or not (self.club.may_read(post.writer, post) or is_gone()):
+        if post.has_comments_of_others:
             post.empty()
         else:
             eventually(repeat)
@@ -371,8 +362,8 @@ class Steps:
         self._delete(comment, person, pick, is_allowed=is_allowed)
         comment.is_deleted = is_allowed
 
-    def _delete(self, text: Post | Comment, person: Person, pick: Random, *, is_allowed: bool) -> bool:
-        """Return whether it was done on the page. Writers delete what they cannot read any more through the REST API."""
+    def _delete(self, text: Post | Comment, person: Person, pick: Random, *, is_allowed: bool) -> None:
+        """Writers delete what they cannot read any more through the REST API."""
         page, service = ("a", "article") if isinstance(text, Post) else ("c", "comment")
         on_page = not person.is_active or (self.club.may_read(person, text) and pick.random() < 0.5)
         reason = self.run.marker("reason")
@@ -384,7 +375,6 @@ class Steps:
             for reported in [report.text for report in self.club.reports if report.text.post is text]:
                 self._reports_close(reported, person)
         self.run.touch(text)
-        return on_page
 
     def _reports_close(self, text: Post | Comment, staff: Person) -> None:
         """After a decision through the REST API, web's worker closes them a moment later."""

@@ -1,4 +1,4 @@
-"""The part of the stored story that needs format 17: a logged-in app, a block, a past name, and the deletion policy.
+"""The part of the stored story that needs format 17: a logged-in app, a block and a past name.
 
 It builds on `corrected`. `write_data` tells it to a release, and `test_data` checks it with today's code.
 """
@@ -24,12 +24,11 @@ print(*past_names.find_holders({{{OLD_NAME.casefold()!r}}}).values())
 """
 
 
-def tell_story(board: RunningBoard, services: Services, staff_token: str) -> Json:
+def tell_story(board: RunningBoard, services: Services) -> Json:
     log_in = {"name": NEW_NAME, "password": PASSWORD, "stay_logged_in": True, "app_name": "내 앱"}
     tokens = board.ask("web", "POST", "tokens", log_in).json()
     blocked_id, _ = board.person(17)
     ask(board, tokens["token"], "web", "PUT", f"blocks/{blocked_id}")
-    ask(board, staff_token, "article", "PUT", "deletion-policy", {"keeps_comments": True})
     services.manage("web", "shell", "--no-imports", "--command", OUTLIVE)
     return {"refresh_token": tokens["refresh_token"], "blocked_id": blocked_id}
 
@@ -38,5 +37,4 @@ def check(board: RunningBoard, services: Services, story: Json) -> None:
     token = board.ask("web", "POST", "tokens/refresh", {"refresh_token": story["refresh_token"]}).json()["token"]
     blocked = ask(board, token, "web", "GET", "blocks")["items"]
     assert [member["id"] for member in blocked] == [story["blocked_id"]]
-    assert board.made("article", "GET", "deletion-policy")["keeps_comments"] is True
     assert services.manage("web", "shell", "--no-imports", "--command", READ_PRESENT_NAME).strip() == NEW_NAME

@@ -197,7 +197,7 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
         if has_renaming(services):
             story["corrected"] = corrected.tell_story(board, services, story["club"]["tokens"])
         if has_refresh_tokens(services):
-            story["app_user"] = app_user.tell_story(board, services, story["club"]["tokens"][0])
+            story["app_user"] = app_user.tell_story(board, services)
         if has_hand_overs(services):
             story["handed_over"] = handed_over.tell_story(board, services, story["club"]["tokens"][0])
         if has_emptied_flag(services):
@@ -242,7 +242,7 @@ def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
                     if has_renaming(services):
                         story["corrected"] = corrected.tell_story(board, services, story["club"]["tokens"])
                     if has_refresh_tokens(services):
-                        story["app_user"] = app_user.tell_story(board, services, story["club"]["tokens"][0])
+                        story["app_user"] = app_user.tell_story(board, services)
                     if has_hand_overs(services):
                         story["handed_over"] = handed_over.tell_story(board, services, story["club"]["tokens"][0])
                     if has_emptied_flag(services):

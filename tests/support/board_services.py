@@ -125,7 +125,6 @@ class BoardServices:
         self.batch = 100
         # The error code with which votes are refused.
         self.vote_refusal = ""
-        self.deletion_policy: Json = {"keeps_comments": False}
         self.asked: list[tuple[str, str, str]] = []
         self._keys: dict[tuple[str, str], tuple[Json, Json]] = {}
         self._last_id = 1000
@@ -236,9 +235,6 @@ class BoardServices:
         if asked.method != "GET" and asked.caller is None:
             raise Refusal(401, "not_authenticated")
         with self._lock:
-            if asked.path == "/v1/deletion-policy":
-                self.deletion_policy |= asked.body
-                return self.deletion_policy
             if asked.path == "/v1/decisions":
                 found = [
                     decision

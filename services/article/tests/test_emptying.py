@@ -7,6 +7,7 @@ wait to be sent to Kafka. The sample texts mean "title" and "body".
 from datetime import timedelta
 from importlib import import_module
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from article import withdrawing
@@ -21,6 +22,7 @@ from service_suite import client_of
 from servicekit.ids import IMPORT_MARK
 from servicekit.outbox import now
 from servicekit.outbox.models import OutboxEvent
+from servicekit.rest.problems import Unavailable
 from servicekit.testing import published
 
 JSON = "application/json"
@@ -57,41 +59,8 @@ def test_emptying_an_article_again_keeps_a_pin_that_staff_have_set_since(databas
     assert staff.get(path).json()["pinned"] is True
 
 
-def comment(writer_id: int, *, deleted: bool = False) -> dict[str, Any]:
-    return {"writer_id": str(writer_id), "deleted": deleted}
-
-
-@pytest.mark.ci
-@pytest.mark.parametrize(
-    ("pages", "stays"),
-    [
-        ([[]], False),
-        ([[comment(5)], [comment(7, deleted=True), comment(5)]], False),
-        ([[comment(5)], [comment(5), comment(7)]], True),
-        ([[comment(5)]] * (withdrawing.PAGES_SEARCHED_MAX + 1), True),
-        (None, True),
-    ],
-    ids=["no comments", "own and deleted ones", "another's on the last page", "too many pages", "closed to the author"],
-)
-def test_keep_if_commented_deletes_an_article_only_if_nobody_else_has_commented(
-    database: Any, monkeypatch: pytest.MonkeyPatch, pages: list[Any] | None, stays: bool
-) -> None:
-    def get(url: str, *, authorization: str, cursor: int = 0, **query: Any) -> Any:
-        assert authorization.startswith("Bearer ") and str(query["article_id"]) == written["id"]
-        return pages and {"items": pages[cursor], "next_cursor": cursor + 1 if cursor + 1 < len(pages) else None}
-
-    monkeypatch.setattr(withdrawing._neighbours, "get", get)
-    written = client_of(5).post("/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, JSON).json()
-    path = f"/v1/articles/{written['id']}/text?keep=if_commented"
-    assert [client.delete(path).status_code for client in (client_of(7), client_of(6, staff=True), client_of(5))] == [
-        403,
-        403,
-        204,
-    ]
-    assert list(Article.objects.values_list("title", "content")) == ([("[deleted]", "")] if stays else [])
-
-
-def test_keep_if_commented_only_empties_while_the_comment_service_is_down(database: Any) -> None:
+def test_keep_if_commented_only_empties_while_the_comment_service_is_down(database: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(withdrawing._neighbours, "put", Mock(side_effect=Unavailable("comment is down")))
     author = client_of(5)
     path = "/v1/articles/" + author.post("/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, JSON).json()["id"]
     assert author.delete(f"{path}/text?keep=never").json()["errors"][0]["field"] == "keep"

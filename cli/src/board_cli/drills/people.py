@@ -72,7 +72,7 @@ class People:
 
     def _list_posts(self) -> list[Json]:
         found = self.board.pages("article", "articles", board_id=self.board_id)
-        # On a site that keeps the comments of others, deleting a post may only empty it, however often that is repeated.
+        # Deleting a post on which others have commented only empties it, however often that is repeated.
         posts = [post for post in found if post["writer_id"] in self._tokens and not is_emptied(post)]
         self.remaining = len(posts)
         return posts

@@ -27,7 +27,6 @@ class Site(models.Model):
     id = models.BigIntegerField(primary_key=True)
     reading = models.CharField(max_length=16, default=EVERYBODY)
     revision = models.CharField(max_length=16)  # A random token; a new one makes other services drop their cached audiences.
-    keeps_comments = models.BooleanField(default=False, db_default=False)  # See `withdrawing`.
 
     class Meta:
         db_table = "article_site"

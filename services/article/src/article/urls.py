@@ -6,7 +6,7 @@ from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from article.api import articles, audiences, boards, cursors, deletion_policy, likers, moderation, polls, slices, writers
+from article.api import articles, audiences, boards, cursors, likers, moderation, polls, slices, writers
 
 register_converter(IdConverter, "id")
 
@@ -34,7 +34,6 @@ urlpatterns = [
     path("v1/writers/<id:writer_id>/articles", declare(Rule.OWN, writers.ArticlesView.as_view())),
     path("v1/writers/<id:writer_id>/likes", declare(Rule.OWN, writers.LikesView.as_view())),
     path("v1/writers/<id:writer_id>/votes", declare(Rule.OWN, writers.VotesView.as_view())),
-    path("v1/deletion-policy", declare(Rule.OPEN, deletion_policy.DeletionPolicyView.as_view())),
     path("v1/reading", declare(Rule.OPEN, audiences.PolicyView.as_view())),
     path("v1/reading/articles", declare(Rule.OPEN, audiences.AudiencesView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),

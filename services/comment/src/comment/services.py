@@ -1,5 +1,7 @@
 """The business rules for writing comments. Each change is one transaction that also saves its event (transactional outbox)."""
 
+from datetime import timedelta
+
 from board_events.fields import COMMENT_TEXTS
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
@@ -14,8 +16,12 @@ from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
 
 from comment import events
+from comment.articles import ArticleGone
 from comment.models import DEPTH_MAX, PATH_PART, Comment, Thread, Tombstone
 from comment.selectors import comment_get
+
+# How long a closed thread takes no comments. It outlasts every wait of the article's deletion for its database.
+CLOSED_FOR = timedelta(minutes=2)
 
 
 class VersionChanged(Exception):
@@ -37,8 +43,8 @@ def comment_create(
 ) -> Comment:
     """Create a comment or a reply. A repeated `request_key` (the Idempotency-Key) returns the earlier comment instead.
 
-    Raises FieldConflict if the parent cannot be replied to or the earlier comment has been deleted, and Throttled if the caller
-    `by` has reached a posting limit.
+    Raises FieldConflict if the parent cannot be replied to or the earlier comment has been deleted, ArticleGone if the thread
+    is closed, and Throttled if the caller `by` has reached a posting limit.
     """
     comment_id = next_id()
     with unit_of_work():
@@ -49,6 +55,8 @@ def comment_create(
         thread = thread_for_update(article_id)  # The row with the article's comment count, and the version of its events.
         # The time is taken under the lock, so that the times of a thread's events are in the order of its versions.
         time = now()
+        if thread.closed_at is not None and abs(time - thread.closed_at) < CLOSED_FOR:  # The clock may have been set back.
+            raise ArticleGone(f"article {article_id} is being deleted")
         parent = _parent(article_id, parent_id) if parent_id is not None else None
         if by is not None:
             limits.enforce_rate_limit(by, "comments")
@@ -133,6 +141,21 @@ def comment_delete(*, comment_id: int, by: Caller, reason: str = "", if_match: s
         if comment.writer_id != by.id:
             decision.article_id = comment.article_id
             decision_record(decision)
+
+
+def thread_close(*, article_id: int, writer_id: int) -> bool:
+    """Refuse new comments, so that its writer can delete the article. Returns False instead if others have commented.
+
+    A concurrent comment needs the same lock, so it is either found here or refused. Hidden comments count. The thread opens again
+    after CLOSED_FOR, in case the deletion has failed.
+    """
+    with unit_of_work():
+        thread = thread_for_update(article_id)
+        if Comment.objects.filter(article_id=article_id, deleted=False).exclude(writer_id=writer_id).exists():
+            return False
+        thread.closed_at = now()
+        thread.save(update_fields=["closed_at"])
+    return True
 
 
 # The functions below are steps of a transaction. The caller has opened a `unit_of_work`.

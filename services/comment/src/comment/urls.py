@@ -6,7 +6,7 @@ from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from comment.api import comments, moderation, new_counts, writers
+from comment.api import closing, comments, moderation, new_counts, writers
 
 register_converter(IdConverter, "id")
 
@@ -24,5 +24,6 @@ urlpatterns = [
     path("v1/comment-counts", declare(Rule.POSTS, comments.CountsView.as_view())),
     path("v1/comment-counts/new", declare(Rule.POSTS, new_counts.NewCountsView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),
+    path("v1/internal/articles/<id:article_id>/closed", declare(Rule.STAFF, closing.ClosedView.as_view())),
     path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view(may_read=may_read_post))),
 ]

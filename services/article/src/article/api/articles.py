@@ -13,7 +13,7 @@ from board_rules.decisions.api import ReasonInput
 from board_rules.excerpts import excerpt
 from board_rules.posting import limits
 from board_rules.reading.policy import AUDIENCES
-from board_rules.reading.routes import credentials_of, scope_of
+from board_rules.reading.routes import scope_of
 from board_rules.text_limits import BOARD_DESCRIPTION_MAX
 from drf_spectacular.extensions import OpenApiSerializerExtension
 from drf_spectacular.utils import extend_schema
@@ -339,18 +339,13 @@ class ArticleView(APIView):
 
     @extend_schema(parameters=[ReasonInput, etags.IF_MATCH], responses={204: None, **etags.RESPONSES})
     def delete(self, request: Request, article_id: int) -> Response:
-        """Delete an article with its likes, votes and comments. For its author and staff.
+        """Delete an article with its likes and votes. For its author and staff.
 
-        **By default this also removes the comments of other members**, even if the article is locked or pinned. To keep them, as
-        the board's pages do, send `DELETE /v1/articles/{article_id}/text?keep=if_commented`. If `/v1/deletion-policy` has
-        `keeps_comments`, the author's request to this route does the same as that one.
+        The author's request only empties the article if others have commented, or if that cannot be checked: its texts are
+        erased, `is_emptied` is true, and the comments stay. Staff delete somebody else's article with all its comments.
         """
-        withdrawing.article_delete_by_policy(
-            article_id=article_id,
-            by=caller_of(request),
-            authorization=credentials_of(request),
-            if_match=etags.if_match_of(request),
-            **query_of(request, ReasonInput),
+        withdrawing.article_remove(
+            article_id=article_id, by=caller_of(request), if_match=etags.if_match_of(request), **query_of(request, ReasonInput)
         )
         return Response(status=status.HTTP_204_NO_CONTENT)
 
@@ -371,9 +366,7 @@ class TextView(APIView):
         if query_of(request, TextQuery)["keep"] == "always":
             services.article_empty(article_id=article_id, by=caller, if_match=if_match)
         else:
-            withdrawing.article_withdraw(
-                article_id=article_id, by=caller, authorization=credentials_of(request), if_match=if_match
-            )
+            withdrawing.article_withdraw(article_id=article_id, by=caller, if_match=if_match)
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 

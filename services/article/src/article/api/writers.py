@@ -3,7 +3,6 @@
 from typing import Any
 
 from board_rules.decisions.api import ReasonInput, RemovalOutput
-from board_rules.reading.routes import credentials_of
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.permissions import IsAuthenticated
@@ -61,13 +60,11 @@ class ArticlesView(APIView):
     def delete(self, request: Request, writer_id: int) -> Response:
         """Delete a batch of a person's articles. For that person and staff.
 
-        **By default this also removes all comments on them, including those of other members.** If `/v1/deletion-policy` has
-        `keeps_comments`, the person's own request only empties the articles on which others have commented, and counts them as
-        removed.
+        The person's own request only empties the articles on which others have commented, and counts them as removed. Staff
+        delete somebody else's articles with all their comments.
         """
-        removed, remaining = withdrawing.articles_remove_by_policy(
-            writer_id=writer_id, by=caller_of(request), authorization=credentials_of(request), **query_of(request, ReasonInput)
-        )
+        query = query_of(request, ReasonInput)
+        removed, remaining = withdrawing.articles_remove(writer_id=writer_id, by=caller_of(request), **query)
         return Response({"removed": removed, "remaining": remaining})
 
     @extend_schema(request=HandOverInput, responses={200: RemovalOutput})

@@ -85,7 +85,6 @@ def _bodies(ids: Ids) -> dict[str, Json]:
         "thread_read": {},
         "reports_create": {"kind": "article", "subject_id": "1", "reason": "spam"},
         "boards_create": {"slug": "books", "name_ko": "책", "name_en": "Books"},
-        "deletion_policy_update": {"keeps_comments": True},
         "boards_partial_update": {"description": "What we are reading."},
         "articles_board_update": {"board_id": board_id, "reason": "It fits better there."},
     }

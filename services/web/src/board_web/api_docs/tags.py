@@ -76,7 +76,6 @@ TAGS = (
             "*/board",
             "*/v1/decisions",
             "* /v1/notices/*",
-            "* /v1/deletion-policy",
         ),
     ),
 )

@@ -4,7 +4,7 @@ from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.moderation.models import Kind
-from board_web.moderation.views import accounts, boards, copies, deletion_policy, members, modlog, reading, site, staff
+from board_web.moderation.views import accounts, boards, copies, members, modlog, reading, site, staff
 
 app_name = "moderation"
 urlpatterns = [
@@ -29,7 +29,6 @@ urlpatterns = [
     path("modlog", declare(Rule.POSTS, modlog.show), name="log"),
     path("mod/site", declare(Rule.STAFF, site.edit), name="site"),
     path("mod/reading", declare(Rule.STAFF, reading.edit), name="reading"),
-    path("mod/deletion", declare(Rule.STAFF, deletion_policy.edit), name="deletion-policy"),
     path("mod/boards", declare(Rule.STAFF, boards.show_all), name="boards"),
     path("mod/boards/<slug:slug>", declare(Rule.STAFF, boards.edit), name="board"),
     path("mod/boards/<slug:slug>/position", declare(Rule.STAFF, boards.move), name="move-board"),

@@ -18,7 +18,6 @@ from django.db.models import Q
 from servicekit.db import plain_sql
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
-from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import revoking
@@ -115,8 +114,7 @@ def _round(departure: Departure) -> Iterator[None]:
 def _remove_article(user: User, article_id: str) -> None:
     url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/text"
     try:
-        # Without the service key, the comments of a post that its author may no longer read would be unknown.
-        ask("DELETE", url, user=user, query={"keep": "if_commented"}, headers=service_key.headers())
+        ask("DELETE", url, user=user, query={"keep": "if_commented"})
     except Refused as refusal:
         if refusal.status != HTTPStatus.NOT_FOUND:  # A 404 is fine: staff have deleted the post meanwhile.
             raise

@@ -10,7 +10,7 @@ from django.views.decorators.http import require_http_methods
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.moderation.forms import OptionsField
-from board_web.moderation.views import boards, deletion_policy, reading, site
+from board_web.moderation.views import boards, reading, site
 from board_web.site import mode
 from board_web.site.current import current
 from board_web.site.models import Mode
@@ -49,7 +49,6 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     context = {
         "site_form": site_form,
         "access_form": reading.AccessForm(),
-        "deletion_form": deletion_policy.stored_form(),
         "mode_variable": mode.fixed_mode() and f"BOARD_MODE={mode.fixed_mode()}",
         **boards.list_context(),
     }

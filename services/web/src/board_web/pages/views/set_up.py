@@ -15,9 +15,7 @@ from servicekit.rest.problems import BadInput
 from board_web.accounts import services, set_up
 from board_web.deployment import board_command
 from board_web.mail import subscriptions
-from board_web.moderation.views import deletion_policy
 from board_web.pages.forms import SignUpForm
-from board_web.site import mode
 from board_web.site.current import current
 from board_web.ui.forms import ZoneField, explain
 from board_web.ui.responses import form_page, see_other
@@ -49,8 +47,6 @@ def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
         raise set_up.InvalidLink
     form = SignUpForm(request.POST or None)
     form.fields["zone"] = ZoneField()
-    if mode.is_club():
-        form.fields["keeps_comments"] = deletion_policy.keeps_comments_field()
     if form.is_valid():
         typed = form.cleaned_data
         try:
@@ -66,7 +62,5 @@ def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
             subscriptions.take_offer(user, typed.get("frequency", ""))
             del request.session[SESSION_KEY]
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])
-            if typed.get("keeps_comments"):
-                return deletion_policy.save(request, user, next_url=reverse("staff:overview"))
             return see_other(reverse("staff:overview"))
     return form_page(request, "pages/set_up.html", form)
