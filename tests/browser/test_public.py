@@ -27,7 +27,7 @@ from browser.visitor import PASSWORD, Visitor
 from peers.caddy import Caddy
 from photos import photo
 from playwright.sync_api import Browser, expect
-from running_board import EmbeddedBoard, embedded_board
+from running_board import OPEN_FORUM, EmbeddedBoard, embedded_board
 from waiting import wait_until
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
@@ -69,7 +69,7 @@ def public(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Public]:
         pytest.skip("there is no Caddy; on Debian and Ubuntu: apt-get install caddy")
     environment = {"BOARD_PUBLIC_URL": f"{proxy.url.upper()}/"}  # Upper case and a trailing slash, which must be normalized.
     with (
-        embedded_board(tmp_path_factory.mktemp("public"), brokers=1, environment=environment) as board,
+        embedded_board(tmp_path_factory.mktemp("public"), brokers=1, environment=environment | OPEN_FORUM) as board,
         proxy.before(board.layout.port_base),  # Runs Caddy in front of the site's ports.
     ):
         yield Public(board, proxy)

@@ -33,7 +33,8 @@ def server() -> Iterator[MailServer]:
 
 @pytest.fixture
 def club(server: MailServer, tmp_path: Path) -> Iterator[EmbeddedBoard]:
-    with embedded_board(tmp_path / "board", brokers=1, environment=server.environment | {"BOARD_READING": "members"}) as board:
+    environment = server.environment | {"BOARD_READING": "members", "BOARD_SIGN_UP": "open"}
+    with embedded_board(tmp_path / "board", brokers=1, environment=environment) as board:
         yield board
 
 

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import log_guard
 import pytest
 from cached_responses import is_hit
-from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
+from running_board import ANSWER_TIMEOUT_SECONDS, OPEN_FORUM, EmbeddedBoard, embedded_board, given_board
 from waiting import wait_until
 
 pytestmark = [
@@ -39,7 +39,7 @@ PAIRS = {
 @pytest.fixture(scope="module")
 def public_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
     log_guard.expect("supervisor", "without https:// passwords cross the network")
-    environment = {"BOARD_PUBLIC_URL": f"http://{HOST}", "BOARD_SECURE": "off", "BOARD_SIGN_UP": "open"}
+    environment = {"BOARD_PUBLIC_URL": f"http://{HOST}", "BOARD_SECURE": "off", **OPEN_FORUM}
     with embedded_board(tmp_path_factory.mktemp("public"), brokers=1, environment=environment) as board:
         yield board
 

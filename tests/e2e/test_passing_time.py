@@ -20,7 +20,7 @@ import log_guard
 import pytest
 import requests
 from mail_server import MailServer
-from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
+from running_board import ANSWER_TIMEOUT_SECONDS, OPEN_FORUM, EmbeddedBoard, embedded_board, given_board
 from waiting import wait_until
 from year import clock
 from year.club import PASSWORD, Member
@@ -96,7 +96,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         # On a public board, signing up first makes nobody staff.
         "BOARD_PUBLIC_URL": "http://board.example.org",
         "BOARD_SECURE": "off",
-        "BOARD_SIGN_UP": "open",
+        **OPEN_FORUM,
         "BOARD_PURGE_SECONDS": str(365 * 86_400),  # Otherwise each jump of a day would start a purge.
     }
     with (

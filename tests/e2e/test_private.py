@@ -49,7 +49,7 @@ Routes = dict[tuple[str, str], bool]
 @pytest.fixture(scope="module")
 def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
     """Not the shared board, whose tests expect that nothing is private and that the brokers run."""
-    with embedded_board(tmp_path_factory.mktemp("board"), brokers=1) as found:
+    with embedded_board(tmp_path_factory.mktemp("board"), brokers=1, environment={"BOARD_SIGN_UP": "open"}) as found:
         yield found
 
 

@@ -4,6 +4,7 @@
 """
 
 import re
+import secrets
 
 import log_guard
 import pytest
@@ -43,11 +44,31 @@ def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
         assert "refuses visitors" not in board.run("status").stdout
 
 
-def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
+def what_a_stranger_gets(board):
+    """Return the statuses of a guest's reads at each service, and of a sign-up without an invitation."""
+    paths = {"web": "home", "article": "articles", "comment": "comment-counts?ids=1", "read-view": "articles"}
+    paths |= {"search": "search?q=walk", "popular": "popular"}
+    sign_up = board.ask("web", "POST", "accounts", {"name": f"stranger{secrets.token_hex(4)}", "password": "a long walk uphill"})
+    return {board.ask(service, "GET", path).status_code for service, path in paths.items()}, sign_up.status_code
+
+
+def test_a_local_trial_closes_when_it_becomes_public_and_stays_closed_without_the_address(tmp_path):
+    log_guard.expect("supervisor", "this board was public and starts as a local one")
+    with embedded_board(tmp_path, brokers=1, environment={"BOARD_SECURE": "off"}) as board:
+        assert what_a_stranger_gets(board) == ({200}, 201)
+        for url in ("https://board.example.org", ""):
+            board.down()
+            board.environment["BOARD_PUBLIC_URL"] = url
+            board.up()
+            assert what_a_stranger_gets(board) == ({401}, 403)
+
+
+def test_a_new_club_is_closed_and_is_set_up_with_the_printed_link(tmp_path):
     """`./board up` prints a link with a secret key, which creates the first staff account and must appear in no log."""
     log_guard.expect("supervisor", "without https:// passwords cross the network")
-    environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_SECURE": "off", "BOARD_READING": "members"}
+    environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_SECURE": "off"}
     with embedded_board(tmp_path / "board", brokers=1, environment=environment) as board, requests.Session() as browser:
+        assert what_a_stranger_gets(board) == ({401}, 403)
         board.down()
         printed = board.must("up", "--detach", "--port-base", str(board.layout.port_base), "--brokers", "1")
         (key,), web = re.findall(r"http://board.example.org/setup\?key=(\w+)", printed), board.urls["web"]
@@ -58,6 +79,7 @@ def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
         fields = {"csrfmiddlewaretoken": token, "name": "olga", "password": "a long walk uphill"}
         overview = browser.post(f"{web}/setup", fields, timeout=TIMEOUT_SECONDS)
         assert (overview.status_code, overview.url) == (200, f"{web}/mod/overview")
+        assert what_a_stranger_gets(board) == ({401}, 403)
         assert "has staff already" in board.run("setup-link").stderr
         assert not any(key in log.read_text() for log in board.layout.paths.log_directory.glob("*.log"))
 

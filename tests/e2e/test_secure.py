@@ -17,7 +17,7 @@ from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType
 from peers.apache_kafka import ApacheKafka
 from redis import AuthenticationError, Redis
-from running_board import EmbeddedBoard, embedded_board, given_board
+from running_board import OPEN_FORUM, EmbeddedBoard, embedded_board, given_board
 from tinykraft.testing.certificates import CertificateAuthority
 from tinykraft.testing.ports import free_ports
 from tinykraft_wire.client.client_file import ClientFile
@@ -65,7 +65,7 @@ def denials(board: EmbeddedBoard) -> list[str]:
 def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_path: Path) -> None:
     log_guard.expect("supervisor", "without https:// passwords cross the network")
     log_guard.expect("broker", "denied WRITE on TOPIC 'article-topic' to 'User:popular'")
-    environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_CONSOLE": "everybody"}
+    environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_CONSOLE": "everybody", **OPEN_FORUM}
     with embedded_board(tmp_path / "my board", brokers=1, environment=environment) as board:
         exercise(board)
         assert denials(board) == []

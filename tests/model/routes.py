@@ -300,7 +300,7 @@ FOR_STAFF = {
     *_routes(
         "web",
         """/mod /mod/closed /mod/copy/{text_id} /mod/article/{subject_id} /mod/comment/{subject_id} /mod/u /mod/u/{name}
-        /mod/overview /mod/settings /mod/mail /mod/system /mod/backup /mod/list
+        /mod/overview /mod/settings /mod/mail /mod/system /mod/backup /mod/list /mod/strangers
         /mod/site /mod/reading /mod/boards /mod/boards/{slug} /mod/sign-up /mod/sign-up/invitations /mod/reset/{name}
         /mod/authors /mod/authors/{writer_id} /mod/delete/{name} /mod/name/{user_id} /a/{article_id}/announce
         /console/actions/reset/{group} /console/actions/delete/{group} /console/actions/send/{topic}""",

@@ -230,6 +230,8 @@ class BoardServices:
             return ranking | {"items": ranking["items"][: int(asked.query.get("limit", 10))]}
         if asked.service == "read-view":
             return self._read(asked)
+        if asked.path == "/v1/reading":
+            return {"site": asked.body.get("site", "everybody"), "site_is_fixed": False}
         if asked.path.startswith("/v1/boards"):
             return self._boards(asked)
         if asked.method != "GET" and asked.caller is None:

@@ -10,7 +10,7 @@ class Reading:
     """Stands in for `/v1/reading`. `asked` has the paths of all requests."""
 
     def __init__(self) -> None:
-        self.is_down = False
+        self.is_down = self.is_inherited = False
         self.asked: list[str] = []
         self.site, self.boards, self.posts, self.revision = "everybody", {}, {}, 0
 
@@ -32,7 +32,12 @@ class Reading:
         if self.is_down:
             raise Unavailable("the article service is down")
         if path == "reading":
-            return {"site": self.site, "boards": self.boards, "revision": str(self.revision)}
+            return {
+                "site": self.site,
+                "boards": self.boards,
+                "revision": str(self.revision),
+                "site_is_inherited": self.is_inherited,
+            }
         policy, known = Policy(self.site, self.boards), [post_id for post_id in ids.split(",") if int(post_id) in self.posts]
         return {"items": [{"id": post_id, "reading": policy.audience_of_board(self.posts[int(post_id)])} for post_id in known]}
 

@@ -37,6 +37,7 @@ AUTHOR = 1
 # The people of tests and benchmarks sign up as members do, and then post faster than anybody can type.
 NO_LIMITS = {"BOARD_POSTING_LIMITS": "off"}
 # A club's nightly backup begins five minutes after the start. It would take CPU time, and hold the purge's lock.
+OPEN_FORUM = {"BOARD_READING": "everybody", "BOARD_SIGN_UP": "open"}  # For a public board that guests read and testers join.
 NO_BACKUPS = {"BOARD_BACKUPS": "off"}
 ANSWER_TIMEOUT_SECONDS = 30.0
 # Only tests that ask for more time than others reach it: three JVMs start slowly.

@@ -5,14 +5,14 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import log_guard
-from running_board import EmbeddedBoard
+from running_board import OPEN_FORUM, EmbeddedBoard
 
 
 class SmallClub(EmbeddedBoard):
     """It has the ports of one broker, so it needs a memory limit or BOARD_LOW_MEMORY=on. `printed` is the output of `up`."""
 
     def __init__(self, data: Path, environment: dict[str, str] | None = None) -> None:
-        super().__init__(data, brokers=1, environment=environment)
+        super().__init__(data, brokers=1, environment=OPEN_FORUM | (environment or {}))
         self.environment["BOARD_PUBLIC_URL"] = self.urls["web"]  # Visitors then need no proxy.
         self.printed = ""
 

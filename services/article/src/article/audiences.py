@@ -21,7 +21,7 @@ from servicekit.outbox.changes import changes as change_notes
 from servicekit.rest.problems import FieldConflict, NotFound, Unavailable
 from servicekit.runtime import change_feed
 
-from article.models import SITE_ID, Article, Site
+from article.models import SITE_ID, Article, Origin, Site
 
 if TYPE_CHECKING:  # A purge uses this module, and does without the 8 MB that the libraries for tokens and OpenAPI take.
     from servicekit.rest.identity import Caller
@@ -33,11 +33,25 @@ def is_site_fixed() -> bool:
 
 def policy() -> Policy:
     """Read the policy in one statement, so that a concurrent change cannot pair a revision with other audiences."""
-    policy_rows = rows("SELECT id, reading, NULL FROM board UNION ALL SELECT NULL, reading, revision FROM article_site")
-    site_rows = ((reading, revision) for board_id, reading, revision in policy_rows if board_id is None)
-    site, revision = next(site_rows, (EVERYBODY, ""))  # The site has no row until the policy first changes.
-    boards = {board_id: reading for board_id, reading, _ in policy_rows if board_id is not None}
-    return Policy(MEMBERS if is_site_fixed() else site, boards, revision)
+    policy_rows = rows(
+        "SELECT id, reading, NULL, NULL FROM board UNION ALL SELECT NULL, reading, revision, origin FROM article_site"
+    )
+    site_rows = (site_row for board_id, *site_row in policy_rows if board_id is None)
+    stored, revision, origin = next(site_rows, (EVERYBODY, "", Origin.DEFAULT))  # The site has no row until the policy changes.
+    boards = {board_id: reading for board_id, reading, *_ in policy_rows if board_id is not None}
+    site = _site_audience(stored, origin)
+    return Policy(site, boards, revision, site_is_inherited=origin == Origin.INHERITED and site == stored)
+
+
+def _site_audience(stored: str, origin: str) -> str:
+    """Apply the environment to the stored audience. Unless somebody has chosen, a board with a public address is for members."""
+    if is_site_fixed():
+        return MEMBERS
+    if origin != Origin.DEFAULT:
+        return stored
+    if settings.BOARD_READING:
+        return EVERYBODY
+    return MEMBERS if settings.PUBLIC_URL else stored
 
 
 def scope(audience: str) -> Scope:
@@ -72,14 +86,18 @@ def site_set(reading: str, *, by: "Caller") -> None:
         raise FieldConflict("site", "BOARD_READING=members is set; first restart the board without it", "fixed")
     with unit_of_work():
         prepare_for(reading, field="site")
-        revise(reading=reading)
+        revise(reading=reading, origin=Origin.CHOSEN)
 
 
-def store_fixed_site() -> None:
-    """Store BOARD_READING=members, so that a restart or a restore without the variable does not publish everything."""
-    if is_site_fixed() and not Site.objects.filter(reading=MEMBERS).exists():
-        with unit_of_work():
-            revise(reading=MEMBERS)
+def store_environment() -> None:
+    """Store the audience that the environment gives the site, so that a start without its variables publishes nothing."""
+    site = Site.objects.first() or Site()
+    if _site_audience(site.reading, site.origin) == site.reading:
+        return
+    with unit_of_work():
+        site = Site.objects.select_for_update().first() or Site()  # Staff may have chosen meanwhile.
+        origin = Origin.CHOSEN if is_site_fixed() else site.origin
+        revise(reading=_site_audience(site.reading, site.origin), origin=origin)
 
 
 def prepare_for(reading: str, *, field: str = "reading") -> None:

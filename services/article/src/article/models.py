@@ -21,11 +21,20 @@ SITE_ID = 1
 EMPTY_TITLE = "[deleted]"  # The title of an emptied article. The schema of the events does not allow an empty one.
 
 
+class Origin(models.TextChoices):
+    """Where the site's audience comes from."""
+
+    DEFAULT = "default"  # Nobody has chosen it, so it follows the environment.
+    CHOSEN = "chosen"
+    INHERITED = "inherited"  # The site had it under a release before 2.0, by choice or not.
+
+
 class Site(models.Model):
     """The single row with the site's settings. It is created when one of them, or a board's audience, first changes."""
 
     id = models.BigIntegerField(primary_key=True)
     reading = models.CharField(max_length=16, default=EVERYBODY)
+    origin = models.CharField(max_length=16, default=Origin.DEFAULT.value, db_default=Origin.INHERITED.value)
     revision = models.CharField(max_length=16)  # A random token; a new one makes other services drop their cached audiences.
 
     class Meta:

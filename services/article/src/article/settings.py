@@ -1,5 +1,7 @@
 """Settings of the article service; everything that varies comes from the environment."""
 
+import os
+
 from servicekit.runtime import environment
 from servicekit.settings import *
 
@@ -19,5 +21,6 @@ REPUBLISH = "article.upkeep.republishing.PUBLISHER"
 PURGE_BLOCKING_SECONDS = 1.3
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
 READING_SCOPE = "article.audiences.scope"  # Tells ReadingMiddleware which boards a guest, a member or staff may read.
-# With "members", guests read nothing, and staff cannot change that. With the other two values, staff decide who may read.
-BOARD_READING = environment.choice("BOARD_READING", ("EVERYBODY", "PUBLIC", "MEMBERS"), "everybody").lower()
+# With "members", guests read nothing, and staff cannot change that. The other two values open a site until staff choose.
+_READERS = ("EVERYBODY", "PUBLIC", "MEMBERS")
+BOARD_READING = environment.choice("BOARD_READING", _READERS, "").lower() if os.environ.get("BOARD_READING") else ""

@@ -63,7 +63,7 @@ def test_pages_offer_sign_up_unless_it_is_closed(join: Join, guest: Visitor, pat
 def test_sign_up_closed_by_another_process_is_seen_after_a_reload(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     timer = Mock()
     monkeypatch.setattr("board_web.site.current.threading.Timer", timer)
-    current.follow(admission.mode)
+    current.follow(admission.stored)
     SignUpMode.objects.update_or_create(only=1, defaults={"mode": "closed"})
     _, reload, arguments = timer.call_args.args
     reload(*arguments)

@@ -187,6 +187,7 @@ def test_staff_restrict_the_site_to_members(
     assert "Only members can read" not in staff.get("/mod/boards").text
     assert staff.post("/mod/reading", reading="staff").status == 422 and guest.get("/").status == 200
     assert staff.post("/mod/reading", reading="members").status == 303 and guest.get("/").status == 302
+    assert admission.mode() == admission.BY_INVITATION and staff.post("/mod/reading", mode="open").status == 303
     # While sign-up is open, the page warns that "anybody can" become a member.
     assert "Only members can read" in staff.get("/mod/boards").text and "anybody can" in staff.get("/mod/reading").text
     admission.set_mode(admission.BY_INVITATION)

@@ -132,7 +132,8 @@ class Lease:
             response, has_responded = None, False
         if response is not None:
             boards = {int(board_id): audience for board_id, audience in response["boards"].items()}
-            policy = Policy(response["site"], boards, response["revision"])
+            is_inherited = response.get("site_is_inherited", True)  # The article service of 1.4.0 does not send it.
+            policy = Policy(response["site"], boards, response["revision"], is_inherited)
             if policy != self._revision.policy:
                 self._revision = _Revision(policy)
         is_known = response is not None or self._stays_public()

@@ -33,6 +33,7 @@ class Policy:
     site: str = EVERYBODY
     boards: Mapping[int, str] = field(default_factory=dict)
     revision: str = ""
+    site_is_inherited: bool = False  # Whether the site's audience dates from a release before 2.0.
 
     @cached_property
     def narrowest(self) -> str:

@@ -23,6 +23,7 @@ class PolicyInput(serializers.Serializer[Any]):
 
 class PolicyOutput(PolicyInput):
     site_is_fixed = serializers.BooleanField(help_text="Whether BOARD_READING keeps the site for members.")
+    site_is_inherited = serializers.BooleanField(help_text="Whether `site` dates from a release before 2.0.")
     boards = serializers.DictField(child=serializers.CharField(), help_text="The `reading` of each board, by its id.")
     revision = serializers.CharField(allow_blank=True, help_text="Changes whenever the audience of an article may have changed.")
 
@@ -41,7 +42,7 @@ class PolicyView(APIView):
 
     @extend_schema(responses=PolicyOutput)
     def get(self, request: Request) -> Response:
-        audiences.store_fixed_site()  # If the environment has BOARD_READING=members, save that in the database too.
+        audiences.store_environment()  # Under Kubernetes, a server may have new variables before `migrate` has run with them.
         policy = audiences.policy()
         # Write the policy's revision to Valkey again, where other services watch it, in case Valkey was emptied or down.
         announcements.repeat(policy)

@@ -9,12 +9,14 @@ import secrets
 from datetime import timedelta
 from typing import Any
 
+from board_rules.reading import lease
+from board_rules.reading.policy import EVERYBODY
 from django.conf import settings
 from django.db import transaction
 from django.db.models import F, QuerySet
 from django.urls import reverse
 from servicekit.outbox.publishing import now, publish, unit_of_work
-from servicekit.rest.problems import BadInput, FieldForbidden
+from servicekit.rest.problems import BadInput, FieldForbidden, Unavailable
 
 from board_web.accounts import events
 from board_web.accounts.models import NOTE_MAX, Invitation, SignUpMode, User
@@ -29,7 +31,8 @@ USES_MAX = 1000
 CODE_BYTES = 16
 # Also finds the code in a whole link, or before a full stop that a mail program took for part of the link.
 _CODE = re.compile(f"[0-9a-f]{{{2 * CODE_BYTES}}}")
-_last_mode = OPEN  # What `mode` has last returned in this process.
+_last_mode = OPEN  # The mode that `stored` has last found in this process.
+_CHOSEN = {"is_chosen": True, "is_inherited": False}
 
 
 class NotAdmitted(FieldForbidden):
@@ -39,23 +42,59 @@ class NotAdmitted(FieldForbidden):
         super().__init__("invitation", problem, code)
 
 
-def mode() -> str:
+def stored() -> SignUpMode:
+    """Return the stored settings, or the defaults. `mode` says what is in force."""
     global _last_mode  # noqa: PLW0603 - a cache for `is_offered`, which must not query the database
-    found = _last_mode = SignUpMode.objects.values_list("mode", flat=True).first() or OPEN
-    return found
+    row = SignUpMode.objects.first() or SignUpMode(mode=OPEN)
+    _last_mode = row.mode
+    return row
+
+
+def mode() -> str:
+    """Return who may sign up. While it is unknown whether the site is closed, this is the stored mode, and `admit` refuses."""
+    row = stored()
+    try:
+        return _mode_in_force(row)
+    except Unavailable:
+        return row.mode
+
+
+def _mode_in_force(row: SignUpMode) -> str:
+    """A site for members has open sign-up only by choice. Raises Unavailable if that matters and its audience is unknown.
+
+    The audience is looked up each time, because the article service can change it without this service.
+    """
+    if row.mode != OPEN or row.is_chosen:
+        return row.mode
+    policy = lease.scope(EVERYBODY).policy
+    was_so_before_upgrade = row.is_inherited and policy.site_is_inherited
+    return OPEN if policy.site == EVERYBODY or was_so_before_upgrade else BY_INVITATION
 
 
 def is_offered() -> bool:
-    """Return whether pages link to sign-up, without a query. Another process's change shows after the next call of `mode`."""
+    """Return whether pages link to sign-up, without a query. Another process's change shows after the next call of `stored`."""
     return _last_mode != CLOSED
 
 
 def set_mode(chosen: str) -> None:
+    """Store an explicit choice, which a form that was saved with its preselected mode is not."""
     if chosen not in MODES:
         raise BadInput("mode", f"one of {', '.join(MODES)} is needed")
     with unit_of_work():
-        SignUpMode.objects.update_or_create(only=1, defaults={"mode": chosen})
-        transaction.on_commit(mode)  # Refreshes the cache of `is_offered`.
+        SignUpMode.objects.update_or_create(only=1, defaults={"mode": chosen, **_CHOSEN})
+        transaction.on_commit(stored)  # Refreshes the cache of `is_offered`.
+
+
+def end_open_sign_up() -> None:
+    """Require invitations, unless somebody has explicitly chosen open sign-up."""
+    with unit_of_work():
+        SignUpMode.objects.get_or_create(only=1, defaults={"mode": OPEN})
+        SignUpMode.objects.filter(mode=OPEN, is_chosen=False).update(mode=BY_INVITATION, is_inherited=False)
+
+
+def has_open_question() -> bool:
+    """Return whether strangers can join and read as they could before 2.0, and staff have not yet said if they may."""
+    return SignUpMode.objects.filter(is_inherited=True, mode=OPEN, needs_approval=False).exists() and mode() == OPEN
 
 
 def needs_approval() -> bool:
@@ -71,18 +110,20 @@ def set_approval(is_needed: bool) -> None:
 
 
 def take_variable(*, apps: Any = None, **signal: Any) -> None:
-    """Apply the environment variable BOARD_SIGN_UP (settings.SIGN_UP). This is a post_migrate handler, run at every start.
+    """Apply BOARD_SIGN_UP (settings.SIGN_UP) and BOARD_PUBLIC_URL. This is a post_migrate handler, run at every start.
 
-    The variable sets the mode only if it differs from its value at the last start, so it does not undo a later choice by staff.
+    BOARD_SIGN_UP sets the mode only if it differs from its value at the last start, so it does not undo a later choice by staff.
     """
     if apps is not None and not any(
-        model._meta.db_table == SignUpMode._meta.db_table and hasattr(model, "needs_approval") for model in apps.get_models()
+        model._meta.db_table == SignUpMode._meta.db_table and hasattr(model, "is_chosen") for model in apps.get_models()
     ):
         return  # `migrate` stopped at an earlier migration, so the table lacks columns.
     if not settings.SIGN_UP:
         SignUpMode.objects.update(variable="")
     elif not SignUpMode.objects.filter(variable=settings.SIGN_UP).exists():
-        SignUpMode.objects.update_or_create(only=1, defaults={"mode": settings.SIGN_UP, "variable": settings.SIGN_UP})
+        SignUpMode.objects.update_or_create(only=1, defaults={"mode": settings.SIGN_UP, "variable": settings.SIGN_UP, **_CHOSEN})
+    if settings.PUBLIC_URL and not stored().is_inherited:
+        end_open_sign_up()
 
 
 def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_staff: bool = False, uses: int = 1) -> str:
@@ -144,10 +185,13 @@ def _delete(row: QuerySet[Invitation]) -> None:
 
 
 def admit(given: str) -> Invitation | None:
-    """Check that the visitor may sign up, or raise NotAdmitted. Return their invitation, if any, without using it up."""
+    """Check that the visitor may sign up, or raise NotAdmitted. Return their invitation, if any, without using it up.
+
+    Raises Unavailable for a visitor without an invitation, if it is unknown whether the site has been closed.
+    """
     code = _CODE.search(given.lower())
     invitation = None if code is None else unused().filter(digest=digest_of(code[0])).first()
-    current = mode()
+    current = mode() if invitation is not None else _mode_in_force(stored())
     if current == CLOSED and not (invitation is not None and invitation.makes_staff):
         raise NotAdmitted("this board takes no new members", "sign_up_closed")
     if current == BY_INVITATION and invitation is None:

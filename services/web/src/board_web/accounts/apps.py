@@ -44,7 +44,7 @@ class AccountsConfig(ServiceConfig):
     worker_components = (make_sweeper, make_announcer)
 
     def ready(self) -> None:
-        # This applies BOARD_SIGN_UP, which sets who may sign up.
+        # This applies the variables that say who may sign up.
         connect_lazily(post_migrate, "board_web.accounts.admission.take_variable", sender=self)
         # This ends the link that creates the first staff.
         connect_lazily(post_save, "board_web.accounts.set_up.end_if_staff", sender=self.get_model("User"))

@@ -193,6 +193,10 @@ class SignUpMode(models.Model):
     # The environment variable BOARD_SIGN_UP at the last start. It sets `mode` only when it changes.
     variable = models.CharField(max_length=20, default="")
     needs_approval = models.BooleanField(default=False, db_default=False)
+    # Whether somebody has explicitly chosen `mode`. Otherwise open sign-up ends when the site closes.
+    is_chosen = models.BooleanField(default=False, db_default=False)
+    # Whether `mode` dates from a release before 2.0, and nobody has chosen since. A public address then leaves it as it is.
+    is_inherited = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         db_table = "account_sign_up_mode"

@@ -29,6 +29,7 @@ urlpatterns = [
     path("modlog", declare(Rule.POSTS, modlog.show), name="log"),
     path("mod/site", declare(Rule.STAFF, site.edit), name="site"),
     path("mod/reading", declare(Rule.STAFF, reading.edit), name="reading"),
+    path("mod/strangers", declare(Rule.STAFF, reading.answer), name="strangers"),
     path("mod/boards", declare(Rule.STAFF, boards.show_all), name="boards"),
     path("mod/boards/<slug:slug>", declare(Rule.STAFF, boards.edit), name="board"),
     path("mod/boards/<slug:slug>/position", declare(Rule.STAFF, boards.move), name="move-board"),

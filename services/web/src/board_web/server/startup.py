@@ -9,7 +9,7 @@ from board_web.site.current import current
 from board_web.site.mode import is_club
 from board_web.visits.recording import visits
 
-LOADERS = (smtp.load, admission.mode)  # They fill the caches of the mail server and of who may sign up.
+LOADERS = (smtp.load, admission.stored)  # They fill the caches of the mail server and of who may sign up.
 
 
 def follow_site() -> None:

@@ -1,4 +1,4 @@
-"""The staff form for who may read the site (stored by the article service) and who may sign up."""
+"""The staff's forms for who may read the site (stored by the article service) and who may sign up."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.utils.translation import gettext_lazy as _
-from django.views.decorators.http import require_http_methods
+from django.views.decorators.http import require_http_methods, require_POST
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.problems import Unavailable
 
@@ -33,6 +33,7 @@ JOINERS = {
     admission.BY_INVITATION: (_("By invitation"), _("People need a link from staff.")),
     admission.CLOSED: (_("Nobody"), _("Sign-up is closed.")),
 }
+RADIOS = ("reading", "mode")
 
 
 class ReadingForm(Form):
@@ -51,7 +52,12 @@ class AccessForm(ReadingForm):
         except Unavailable:
             policy = {"site": None, "site_is_fixed": False}  # The article service is down, so who may read is unknown.
         stored_values = {"reading": policy["site"], "mode": admission.mode(), "approval": admission.needs_approval()}
-        super().__init__(None if sent is None else stored_values | sent, initial=stored_values)
+        shown_values = {f"initial-{name}": stored_values[name] for name in RADIOS}
+        super().__init__(None if sent is None else stored_values | shown_values | sent, initial=stored_values)
+        # A radio button that is sent as the page showed it is no choice, even if the stored value has changed since.
+        for name in RADIOS:
+            self.fields[name].show_hidden_initial = True
+        self.shown = {key: self.data.get(key, value) or "" for key, value in shown_values.items()}
         self.fields["reading"].required = policy["site"] is not None  # During an outage, the other fields can still be saved.
         self.variable = f"BOARD_SIGN_UP={settings.SIGN_UP}" if settings.SIGN_UP else ""  # The template names this setting.
         # Maps each field that cannot be changed to the environment variable that fixes it.
@@ -80,7 +86,42 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
         else:
             with unit_of_work():
                 admission.set_approval(form.cleaned_data["approval"])
-                admission.set_mode(form.cleaned_data["mode"])
+                _save_mode(form)
             current.mark_saved(Step.ACCESS)  # Ticks this step of the site's set-up checklist.
             return see_other(reverse("staff:settings", query={"saved": "access"}, fragment="access"))
     return form_page(request, "moderation/reading.html", form)
+
+
+def _save_mode(form: AccessForm) -> None:
+    is_closing = "reading" in form.changed_data and form.cleaned_data["reading"] == MEMBERS
+    if "mode" in form.changed_data:
+        admission.set_mode(form.cleaned_data["mode"])
+    elif is_closing or form.initial["mode"] == admission.BY_INVITATION:  # Opening the site must not reopen sign-up.
+        admission.end_open_sign_up()
+
+
+@require_POST
+@for_staff
+def answer(request: HttpRequest, user: User) -> HttpResponse:
+    """Take the answer to the question of an upgraded board, whether strangers may join and read. Only the first one counts."""
+    audience = request.POST.get("audience")
+    if audience not in READERS or not admission.has_open_question():
+        return see_other(reverse("staff:settings", query={"at": "access"}, fragment="access"))
+    if audience == EVERYBODY:  # The site stays as it is, also if only members read it.
+        admission.set_mode(admission.OPEN)
+        current.mark_saved(Step.ACCESS)
+        return see_other(reverse("staff:overview"))
+    return save_audience(request, user, MEMBERS, next_url=reverse("staff:settings", query={"saved": "access"}, fragment="access"))
+
+
+def save_audience(request: HttpRequest, user: User, audience: str, *, next_url: str) -> HttpResponse:
+    """Make the site an open forum or one for invited members, and redirect. If that fails, show the settings with an error."""
+    try:
+        board.site_reading_change(user, audience)
+    except (Refused, Unavailable):
+        form = AccessForm({})
+        form.add_error(None, _("This choice could not be saved. Please save it again in a moment."))
+        return form_page(request, "moderation/reading.html", form)
+    admission.set_mode(admission.OPEN if audience == EVERYBODY else admission.BY_INVITATION)
+    current.mark_saved(Step.ACCESS)
+    return see_other(next_url)

@@ -413,3 +413,9 @@ def mention_warning(author: Any, *parts: str | None) -> str:
 @register.filter
 def staff_mark(is_staff: bool) -> str:
     return format_html(' <span class="staff">{}</span>', _("Staff")) if is_staff else ""
+
+
+@register.simple_tag
+def asks_about_strangers() -> bool:
+    """Return whether staff are asked if strangers may join and read. No stranger reaches a learner's local board."""
+    return bool(settings.PUBLIC_URL or settings.PROXIES or mode.is_club()) and admission.has_open_question()

@@ -1,20 +1,25 @@
 """The page that creates the first staff account, reached by the one-time link that `./board up` prints."""
 
+import os
 from http import HTTPStatus
 
+from board_rules.reading.policy import EVERYBODY, MEMBERS
 from django.conf import settings
 from django.contrib.auth import login
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse
+from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
 from servicekit.rest.problems import BadInput
 
-from board_web.accounts import services, set_up
+from board_web.accounts import admission, services, set_up
 from board_web.deployment import board_command
 from board_web.mail import subscriptions
+from board_web.moderation.forms import OptionsField
+from board_web.moderation.views import reading
 from board_web.pages.forms import SignUpForm
 from board_web.site.current import current
 from board_web.ui.forms import ZoneField, explain
@@ -22,6 +27,10 @@ from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import user_of
 
 SESSION_KEY = "set_up"
+AUDIENCES = {
+    MEMBERS: (_("Invited members"), _("Only members read, and people join by invitation.")),
+    EVERYBODY: (_("Everybody"), _("An open forum: guests and search engines read, and anybody can sign up.")),
+}
 
 
 @sensitive_post_parameters("password")
@@ -45,8 +54,10 @@ def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
     """Process the form. Raises set_up.InvalidLink if the link is not valid, or somebody else has just used it."""
     if not set_up.is_valid(digest):
         raise set_up.InvalidLink
-    form = SignUpForm(request.POST or None)
+    form = SignUpForm({"audience": MEMBERS} | request.POST.dict() if request.POST else None, initial={"audience": MEMBERS})
     form.fields["zone"] = ZoneField()
+    if _asks_for_audience():
+        form.fields["audience"] = OptionsField(_("Who is this board for?"), AUDIENCES)
     if form.is_valid():
         typed = form.cleaned_data
         try:
@@ -62,5 +73,14 @@ def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
             subscriptions.take_offer(user, typed.get("frequency", ""))
             del request.session[SESSION_KEY]
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])
+            if "audience" in typed:
+                return reading.save_audience(request, user, typed["audience"], next_url=reverse("staff:overview"))
             return see_other(reverse("staff:overview"))
     return form_page(request, "pages/set_up.html", form)
+
+
+def _asks_for_audience() -> bool:
+    """A public board asks, unless its operator has chosen by a variable or a command, or it has had members before 2.0."""
+    sign_up = admission.stored()
+    is_decided = sign_up.is_chosen or sign_up.is_inherited or os.environ.get("BOARD_READING")
+    return bool(settings.PUBLIC_URL) and not is_decided

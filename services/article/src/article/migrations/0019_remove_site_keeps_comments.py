@@ -4,6 +4,6 @@ from django.db import migrations
 
 
 class Migration(migrations.Migration):
-    dependencies = [("article", "0017_mark_emptied")]
+    dependencies = [("article", "0018_site_origin")]
 
     operations = [migrations.SeparateDatabaseAndState(state_operations=[migrations.RemoveField("site", "keeps_comments")])]
