@@ -70,10 +70,14 @@ def test_a_proxy_on_the_host_is_trusted(project: Project, monkeypatch: pytest.Mo
         page = requests.get(f"{urls['web']}/login", headers=proxied, allow_redirects=False, timeout=TIMEOUT_SECONDS)
         assert (page.status_code, "Secure" in page.headers["Set-Cookie"]) == (200, True)
         assert requests.get(f"{urls['web']}/console", headers=proxied, timeout=TIMEOUT_SECONDS).status_code == 404
-        assert requests.get(f"{urls['article']}/v1/boards", headers=proxied, timeout=TIMEOUT_SECONDS).ok
+        assert requests.get(f"{urls['article']}/v1/boards", headers=proxied, timeout=TIMEOUT_SECONDS).status_code == 401
         assert "https://board.example.org/signup?" in project.board("invite")
     finally:
         project.run("up", "--wait")
+        # The address has closed the board, which the other tests read as guests.
+        staff = {"Authorization": f"Bearer {project.board('token', 'chair', '--staff').strip()}"}
+        project.addresses().ask("article", "PUT", "reading", {"site": "everybody"}, headers=staff).raise_for_status()
+        project.board("signup", "open")
 
 
 def test_backup_is_restored_into_another_project(project: Project, tmp_path: Path) -> None:
