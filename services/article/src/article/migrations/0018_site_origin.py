@@ -4,19 +4,22 @@ from typing import Any
 
 from django.db import migrations, models
 
-# A database with a row in one of these has been in use. The outbox writes its own at the worker's first start.
-SIGNS_OF_USE = ("article.Article", "article.Tombstone", "servicekit_outbox.RelayLease", "servicekit_outbox.LogStanding")
+# A database with a row in one of these tables has been in use. The outbox fills the last two at the worker's first start.
+SIGNS_OF_USE = {"article", "article_tombstone", "relay_lease", "log_standing"}
 
 
 def mark_inherited(apps: Any, editor: Any) -> None:
-    database = editor.connection.alias
-    if any(apps.get_model(model).objects.using(database).exists() for model in SIGNS_OF_USE):
-        apps.get_model("article", "Site").objects.using(database).get_or_create(id=1)
-    apps.get_model("article", "Site").objects.using(database).update(origin="inherited")
+    sites = apps.get_model("article", "Site").objects.using(editor.connection.alias)
+    with editor.connection.cursor() as cursor:
+        for table in SIGNS_OF_USE.intersection(editor.connection.introspection.table_names(cursor)):
+            cursor.execute(f"SELECT 1 FROM {table} LIMIT 1")  # noqa: S608 - the names are constants
+            if cursor.fetchone():
+                sites.get_or_create(id=1)
+    sites.update(origin="inherited")
 
 
 class Migration(migrations.Migration):
-    dependencies = [("article", "0017_mark_emptied"), ("servicekit_outbox", "0004_ledger")]
+    dependencies = [("article", "0017_mark_emptied")]
 
     operations = [
         migrations.AddField("site", "origin", models.CharField(db_default="inherited", default="default", max_length=16)),
