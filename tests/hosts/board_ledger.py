@@ -208,6 +208,8 @@ class BoardLedger:
         if response.status_code in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
             return None
         article = _body(response)
+        if article["is_emptied"]:  # The cut has kept the comment service from confirming that nobody has commented.
+            return None
         comments = self._items("comment", "comments", by=AUTHOR, article_id=entry.id)
         comment_ids = {comment["content"]: comment["id"] for comment in comments if not comment["deleted"]}
         entry.comment_ids |= comment_ids
@@ -263,7 +265,8 @@ class BoardLedger:
             if response.status_code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND, HTTPStatus.GONE):
                 thread = _body(response)
                 texts = {comment["content"] for comment in thread["comments"] or () if not comment["deleted"]}
-                threads[post_id] = _row(thread["article"]), texts
+                if not thread["article"]["is_emptied"]:
+                    threads[post_id] = _row(thread["article"]), texts
         return threads
 
     def _notifications(self) -> object:

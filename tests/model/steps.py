@@ -336,7 +336,7 @@ class Steps:
         self.run.touch(post)
 
     def _withdrawn(self, post: Post) -> None:
-        """A post without comments of others goes, unless the comment service does not answer in a second."""
+        """A post without comments of others goes, unless the comment service does not answer in time."""
         former, browser = post.mentioned, self.run.browser_of(post.writer)
 
         def is_gone() -> bool:
