@@ -135,7 +135,7 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
     had_valkey = "club" in story and story["club"]["observed"]["mutes"][0]["title"] is not None
     with postgresql("board") as url, valkey_server(tmp_path) as valkey:
         databases = stored.create_databases(url, sorted({"article", "comment", "web", *dumps}))
-        environment = {"VALKEY_URL": valkey.url} | ({"READING_CHECKS": "strict"} if had_valkey else {})
+        environment = {"VALKEY_URL": valkey.url}
         mail, workers = MailServer(), ["web", "notification"] if had_valkey else ["web"]
         environment |= mail.environment | {"BOARD_BACKUPS": str(tmp_path / "backups")}
         services = Services(ROOT, Path(sys.executable), databases, tmp_path / "keys", environment)

@@ -61,13 +61,7 @@ def test_readers_share_a_cache_only_if_they_may_read_the_same_posts() -> None:
     assert {Scope(policy, STAFF).cache_key for policy in policies} == {Scope().cache_key}
 
 
-@pytest.mark.parametrize(
-    ("value", "is_checking", "is_strict"),
-    [("", True, False), ("off", False, False), ("strict", True, True), ("srtict", True, True)],
-)
-def test_a_misspelt_mode_counts_as_strict(
-    monkeypatch: pytest.MonkeyPatch, value: str, is_checking: bool, is_strict: bool
-) -> None:
-    """READING_CHECKS sets what a service assumes while it cannot fetch the policy. By default it assumes that all is public."""
+@pytest.mark.parametrize(("value", "is_checking"), [("", True), ("off", False), ("strict", True), ("of", True)])
+def test_only_off_disables_the_checks(monkeypatch: pytest.MonkeyPatch, value: str, is_checking: bool) -> None:
     monkeypatch.setenv("READING_CHECKS", value)
-    assert (mode.is_checking(), mode.is_strict()) == (is_checking, is_strict)
+    assert mode.is_checking() == is_checking

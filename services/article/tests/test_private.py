@@ -1,8 +1,8 @@
 """The REST API when a board, or the whole site, is readable only by members or by staff.
 
 A board is a category of articles (posts), and its field `reading` says who may read it. `/v1/reading` has the policy for the
-whole site. Other services cache the policy, and learn through Valkey that its `revision` has changed. With READING_CHECKS=strict
-they refuse reads while they do not know the policy. No Valkey runs in these tests.
+whole site. Other services cache the policy, and learn through Valkey that its `revision` has changed.
+They refuse reads while they do not know the policy. No Valkey runs in these tests.
 """
 
 from typing import Any
@@ -77,17 +77,14 @@ def test_an_author_can_only_export_and_delete_what_was_moved_out_of_reach(staff:
     assert items(Client(), f"reading/articles?ids={article_id},5", "reading") == ["staff"]
 
 
-@pytest.mark.parametrize(("checks", "status"), [("strict", 503), ("", 409)], ids=["Valkey is down", "not strict"])
-def test_making_anything_private_is_refused_if_other_services_could_miss_it(
-    monkeypatch: pytest.MonkeyPatch, checks: str, status: int
-) -> None:
-    monkeypatch.setenv("READING_CHECKS", checks)
+def test_making_anything_private_is_refused_if_other_services_could_miss_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("READING_CHECKS")  # Valkey is down in these tests.
     client = client_of(9, staff=True)
     before = client.get("/v1/reading").json()
     board = {"slug": "minutes", "name_ko": "회의록", "name_en": "Minutes", "reading": "staff"}
-    assert client.post("/v1/boards", board, JSON).status_code == status
-    assert client.patch("/v1/boards/1", {"reading": "staff"}, JSON).status_code == status
-    assert client.put("/v1/reading", {"site": "members"}, JSON).status_code == status
+    assert client.post("/v1/boards", board, JSON).status_code == 503
+    assert client.patch("/v1/boards/1", {"reading": "staff"}, JSON).status_code == 503
+    assert client.put("/v1/reading", {"site": "members"}, JSON).status_code == 503
     assert client.get("/v1/reading").json() == before
     assert client.patch("/v1/boards/1", {"reading": "everybody"}, JSON).status_code == 200
 

@@ -166,14 +166,11 @@ def test_without_the_list_of_revoked_tokens_only_a_new_token_reads_anything_priv
     assert member.get("/v1/popular").status_code == 200
 
 
-def test_without_reading_checks_the_site_is_public_until_something_private_is_announced(
+def test_a_service_without_any_setting_shows_nothing_while_the_policy_is_unknown(
     reading: Reading, clock: SimpleNamespace, client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("READING_CHECKS")
     reading.is_down = True
-    assert statuses() == OPEN
-    assert announce_closing()
-    clock.now += RENEW_SECONDS
     assert statuses() == IN_DOUBT
 
 

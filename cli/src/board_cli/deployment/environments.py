@@ -45,7 +45,7 @@ def service_variables(config: BoardConfig, service: Service) -> dict[str, str]:
         "KAFKA_BOOTSTRAP_SERVERS": config.bootstrap_servers,
         "VALKEY_URL": f"redis://{HOST}:{config.port_numbers.valkey_port}/0",
         "TOKEN_PUBLIC_KEY_FILE": str(config.paths.public_key_file),
-        "READING_CHECKS": "strict",  # A service that cannot learn who may read a board shows nothing.
+        "READING_CHECKS": "on",  # A value `off` that is left in the shell would publish private posts.
         # Later commands must use the running board's URL, whatever their own environment has.
         "BOARD_PUBLIC_URL": config.public_url,
         KAFKA_CONFIG: config.client_file(service.name),

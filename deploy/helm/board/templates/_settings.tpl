@@ -88,7 +88,6 @@ Arguments: root, service, a dictionary of further defaults, and further entries 
   "BOARD_PROXY" (join "," $.Values.proxies)
   "BOARD_PUBLIC_URL" $.Values.publicUrl
   "KAFKA_BOOTSTRAP_SERVERS" ($.Values.kafka.external.bootstrapServers | default (include "board.bootstrapServers" $))
-  "READING_CHECKS" "strict"
   "TOKEN_PUBLIC_KEY_FILE" "/keys/public.pem"
 }}
 {{- range $name, $_ := $.Values.services }}

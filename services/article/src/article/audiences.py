@@ -85,7 +85,7 @@ def site_set(reading: str, *, by: "Caller") -> None:
     if is_site_fixed() and reading != MEMBERS:
         raise FieldConflict("site", "BOARD_READING=members is set; first restart the board without it", "fixed")
     with unit_of_work():
-        prepare_for(reading, field="site")
+        prepare_for(reading)
         revise(reading=reading, origin=Origin.CHOSEN)
 
 
@@ -100,7 +100,7 @@ def store_environment() -> None:
         revise(reading=_site_audience(site.reading, site.origin), origin=origin)
 
 
-def prepare_for(reading: str, *, field: str = "reading") -> None:
+def prepare_for(reading: str) -> None:
     """Call this before storing the audience `reading`. If it is the site's first restriction, tell Valkey now, or else raise.
 
     While this service is down, the other services show everything as long as Valkey says that all is public. So Valkey must learn
@@ -108,8 +108,6 @@ def prepare_for(reading: str, *, field: str = "reading") -> None:
     """
     if reading == EVERYBODY or not mode.is_checking() or not policy().is_public:
         return
-    if not mode.is_strict():  # Strict services refuse reads while they cannot fetch the policy; others assume that all is public.
-        raise FieldConflict(field, "to make anything private, first restart all services with READING_CHECKS=strict", "unsafe")
     if not announce_closing():
         raise Unavailable("nothing was made private, because Valkey cannot tell the other services; try again when it is back")
 

@@ -157,13 +157,8 @@ class Lease:
 
 
 def _infer_public() -> bool | None:
-    """Whether nothing is private, as far as that is known without the article service's policy. None if it is not known.
-
-    BOARD_READING=members makes the site private. If Valkey does not know, the site is public when it cannot have private boards,
-    because READING_CHECKS is not set (`mode.is_strict`).
-    """
-    says_public = os.environ.get("BOARD_READING", "").lower() != MEMBERS and announcements.says_public()
-    return True if says_public is None and not mode.is_strict() else says_public
+    """Whether nothing is private, by BOARD_READING and Valkey, and so without the article service. None if it is not known."""
+    return os.environ.get("BOARD_READING", "").lower() != MEMBERS and announcements.says_public()
 
 
 lease = Lease()

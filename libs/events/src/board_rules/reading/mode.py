@@ -1,17 +1,8 @@
-"""The variable READING_CHECKS, which sets what a process assumes while it cannot fetch the policy of who may read which board.
-
-Without the variable it assumes that everything is public, so a service can run without an article service. That is safe because
-the article service then refuses to make anything private.
-"""
+"""The variable READING_CHECKS, with which a single service can run without an article service."""
 
 import os
 
 
 def is_checking() -> bool:
-    """Whether the policy is checked at all. The value `off` is for tests and benchmarks of a single service."""
+    """Whether the policy of who may read is checked. Only the value `off` disables that, so a typo fails closed."""
     return os.environ.get("READING_CHECKS") != "off"
-
-
-def is_strict() -> bool:
-    """Whether reading is refused while the policy is unknown. Any value but `off` enables this, so a typo fails closed."""
-    return is_checking() and bool(os.environ.get("READING_CHECKS"))
