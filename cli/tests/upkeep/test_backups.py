@@ -176,7 +176,8 @@ def test_backup_rejects_an_incomplete_board_and_an_unusable_file_name(
 def test_backup_in_a_container_rejects_a_path_outside_any_volume(capsys: pytest.CaptureFixture[str], monkeypatch: Any) -> None:
     monkeypatch.setenv(MARK, "1")  # This variable tells the commands that they run in a container.
     monkeypatch.setattr(os.path, "ismount", lambda path: path == Path("/"))
-    assert "backup - > FILE" in refusal(capsys, "backup", "/app/board.zip", "--data", "/nowhere")
+    advice = refusal(capsys, "backup", "/app/board.zip", "--data", "/nowhere")
+    assert "(umask 077; docker compose run --rm -T board backup - > FILE)" in advice
 
 
 def test_output_of_a_failed_backup_is_not_a_valid_zip_file() -> None:

@@ -14,7 +14,9 @@ for name in "$@"; do
     chown 1000 "$file"
     # After a power cut, Docker restarts the services, but does not run this script again.
     sync "$file" "${file%/*}"
-    psql --quiet --set ON_ERROR_STOP=1 --set name="$name" --set password="$(cut -d: -f5 "$file")" <<'SQL'
+    # The password is no argument, because `ps` shows those to every user of the host.
+    ROLE_PASSWORD=$(cut -d: -f5 "$file") psql --quiet --set ON_ERROR_STOP=1 --set name="$name" <<'SQL'
+        \getenv password ROLE_PASSWORD
         SELECT format('CREATE ROLE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'name') \gexec
         ALTER ROLE :"name" LOGIN PASSWORD :'password';
         SELECT format('CREATE DATABASE %I ENCODING UTF8 TEMPLATE template0', :'name')

@@ -32,7 +32,7 @@ def standard_output(command: str = "backup") -> Iterator[Write]:
     """Yield a function that writes to standard output. Raises CliError if that is a terminal, and OSError if a write fails."""
     if sys.stdout.isatty():
         program = PROGRAM.replace(" --rm ", " --rm -T ")  # Under Docker Compose, -T turns the container's terminal off.
-        raise CliError(f"an archive is not written to a terminal; send it to a file: {program} {command} - > FILE")
+        raise CliError(f"an archive is not written to a terminal; send it to a file: (umask 077; {program} {command} - > FILE)")
     with open(sys.stdout.fileno(), "wb", closefd=False) as file:
         is_file = stat.S_ISREG(os.fstat(file.fileno()).st_mode)
         if is_file:
@@ -100,7 +100,8 @@ def _check(path: Path, command: str) -> None:
     if os.path.lexists(path):
         raise CliError(f"{path} exists already, and the {command} replaces nothing; choose another name, or remove it")
     if not deployment().outlives_command(path):
-        raise CliError(f"{path} would be gone with this container; use: {deployment().piped_command(f'{command} - > FILE')}")
+        piped = deployment().piped_command(f"{command} - > FILE")
+        raise CliError(f"{path} would be gone with this container; use: (umask 077; {piped})")
     if not path.parent.is_dir():
         raise CliError(f"there is no directory {path.parent}; create it, or choose another place")
 
