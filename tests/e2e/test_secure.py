@@ -76,6 +76,8 @@ def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_p
         secret = (board.layout.secrets.of("web") / "valkey-password").read_text().strip()
         commands = subprocess.run(["ps", "-eww", "-o", "args"], capture_output=True, text=True, check=True).stdout
         assert secret not in commands + board.logs(10_000)
+        data = board.layout.data
+        assert [path for path in (data, *data.iterdir(), *data.glob("*/db.sqlite3")) if path.stat().st_mode & 0o077] == []
 
 
 @pytest.mark.soak

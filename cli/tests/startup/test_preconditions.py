@@ -4,6 +4,7 @@ Each `check_*` function raises CliError, or returns if all is well.
 """
 
 import socket
+import stat
 from pathlib import Path
 
 import pytest
@@ -47,6 +48,65 @@ def test_directory_of_an_interrupted_first_start_is_accepted(tmp_path: Path) -> 
     (tmp_path / "cluster-id").touch()
     (tmp_path / "notes.txt").touch()  # Other files are tolerated once cluster-id marks it as a board's.
     preconditions.check_data_directory(layout)
+
+
+def mode_of(path: Path) -> int:
+    return stat.S_IMODE(path.stat().st_mode)
+
+
+@pytest.fixture
+def open_board(tmp_path: Path) -> Layout:
+    """A public board's directory as earlier releases left it under the umask 022."""
+    data = tmp_path / "data"
+    for name in ("", "web", "log", "broker-2", "valkey", "mine"):
+        (data / name).mkdir()
+        (data / name).chmod(0o755)
+    (data / "cluster-id").touch()
+    return Layout(data, public_url="https://board.example.org")
+
+
+def test_new_and_existing_data_directories_become_private(tmp_path: Path, open_board: Layout) -> None:
+    for layout in (Layout(tmp_path / "new"), open_board):
+        preconditions.check_data_directory(layout)
+        assert mode_of(layout.data) == mode_of(layout.paths.log_directory) == 0o700
+
+
+def test_a_directory_behind_a_link_becomes_private(tmp_path: Path, open_board: Layout) -> None:
+    elsewhere = (open_board.data / "web").rename(tmp_path / "elsewhere")
+    (open_board.data / "web").symlink_to(elsewhere)
+    preconditions.check_data_directory(open_board)
+    assert mode_of(elsewhere) == 0o700
+
+
+@pytest.mark.parametrize("mode", [0o755, 0o1777], ids=["home", "like /tmp"])
+def test_in_a_shared_directory_only_the_boards_own_entries_become_private(
+    open_board: Layout, monkeypatch: pytest.MonkeyPatch, mode: int
+) -> None:
+    open_board.data.chmod(mode)
+    if not mode & stat.S_ISVTX:
+        monkeypatch.setenv("HOME", str(open_board.data))
+    preconditions.check_data_directory(open_board)
+    modes = {name: mode_of(open_board.data / name) for name in (".", "mine", "web", "log", "broker-2", "valkey")}
+    assert modes == {".": mode, "mine": 0o755, "web": 0o700, "log": 0o700, "broker-2": 0o700, "valkey": 0o700}
+
+
+def test_a_foreign_directory_keeps_its_mode(open_board: Layout) -> None:
+    (open_board.data / "cluster-id").unlink()
+    with pytest.raises(CliError, match="not a board's"):
+        preconditions.check_data_directory(open_board)
+    assert mode_of(open_board.data) == mode_of(open_board.data / "web") == 0o755
+
+
+def test_files_that_stay_readable_stop_a_public_board_and_warn_a_local_one(
+    open_board: Layout, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # This stands in for a file system without modes, on which pytest's own private directories would be open too.
+    monkeypatch.setattr("board_cli.deployment.privacy._is_open", lambda directory: True)
+    warnings: list[str] = []
+    with pytest.raises(CliError, match=rf"other users of this machine can read {open_board.data}/broker-2"):
+        preconditions.check_privacy(open_board, warnings.append)
+    preconditions.check_privacy(Layout(open_board.data), warnings.append)
+    assert len(warnings) == 1 and warnings[0].startswith("warning: other users")
 
 
 def test_low_disk_space_is_reported_with_the_sizes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,7 +19,7 @@ from typing import IO
 
 from tinykraft_wire.macos import fsync_path
 
-from board_cli.deployment import uploads_record
+from board_cli.deployment import privacy, uploads_record
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
@@ -33,6 +33,7 @@ GROWTH = 2  # The estimated size of a database with its indexes, as a multiple o
 FROM_INPUT = "restore - < FILE"
 
 
+@privacy.private_umask()
 def run(arguments: argparse.Namespace) -> int:
     layout, terminal = deployment().layout(arguments.data), Terminal()
     try:

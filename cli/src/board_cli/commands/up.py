@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from board_cli.clients.accounts_service import setup_link
-from board_cli.deployment import address, broker_count, kafka_clients, lock, memory, uploads_record
+from board_cli.deployment import address, broker_count, kafka_clients, lock, memory, privacy, uploads_record
 from board_cli.deployment.board_config import KAFKA_CONFIG, VALKEY_MAXMEMORY
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.ports import HOST
@@ -46,6 +46,7 @@ SAVE_POLL_SECONDS = 0.5
 TRACEBACK_LINE = re.compile(r'File ".+", line \d+')
 
 
+@privacy.private_umask()
 def run(arguments: argparse.Namespace) -> int:
     if not SERVICES:
         raise CliError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")

@@ -37,6 +37,7 @@ class LoopCompiler:
                 env=os.environ | {"TMPDIR": temporary},
                 stdin=subprocess.DEVNULL,
                 process_group=0,
+                umask=0o022,  # The result is part of the checkout, which containers read as another user.
                 preexec_fn=die_with_parent(),  # noqa: PLW1509 - the supervisor has only one thread
             )
 

@@ -3,10 +3,11 @@
 import shutil
 import socket
 import tempfile
+from collections.abc import Callable
 
 from tinykraft_wire.client.port_check import check_unused
 
-from board_cli.deployment import apache_kafka, first_location, membership
+from board_cli.deployment import apache_kafka, first_location, membership, privacy
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKERS
 from board_cli.deployment.ports import HOST, PORT_BASE
@@ -21,13 +22,14 @@ DISK_HAS = "lost+found"  # The only entry of a newly formatted disk; a directory
 
 
 def check_data_directory(layout: Layout) -> None:
-    """Check that the data directory is new, empty or a board's, that it is writable, and that its disk has enough space."""
+    """Check that the data directory is new, empty or a board's, and is writable with enough space. Make it private."""
     try:
         layout.data.mkdir(parents=True, exist_ok=True)
         check_restore_finished(layout)
         _check_owner(layout)
+        privacy.restrict(layout.data)
         free_bytes = shutil.disk_usage(layout.data).free
-        layout.paths.log_directory.mkdir(exist_ok=True)
+        layout.paths.log_directory.mkdir(mode=0o700, exist_ok=True)
         with tempfile.NamedTemporaryFile(dir=layout.paths.log_directory, prefix=".probe-"):  # Proves that writing works.
             pass
     except OSError as error:
@@ -39,6 +41,19 @@ def check_data_directory(layout: Layout) -> None:
             f"the disk of {layout.data} has {free_bytes // 2**20} MiB free, at least {FREE_BYTES_MIN // 2**20} MiB are needed; "
             "free some, or choose another place with --data DIR"
         )
+
+
+def check_privacy(layout: Layout, say: Callable[[str], None]) -> None:
+    """Refuse a public board that `check_data_directory` could not make private. A local one, as on a Windows drive, is warned."""
+    if not (exposed := privacy.exposed(layout.data)):
+        return
+    problem = (
+        f"other users of this machine can read {exposed[0]}, and the board cannot change that; "
+        "use a directory of its own that this user owns, on a file system with Unix permissions"
+    )
+    if layout.public_url:
+        raise CliError(problem)
+    say(f"warning: {problem}")
 
 
 def check_restore_finished(layout: Layout) -> None:

@@ -30,7 +30,7 @@ from board_cli.installation import PROGRAM
 from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
 from board_cli.startup.loop_compiler import LoopCompiler
-from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory
+from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_privacy
 from board_cli.startup.steps import Say
 from board_cli.supervisor import process_api
 from board_cli.supervisor.actions import Actions
@@ -97,6 +97,7 @@ class Supervisor:
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             signal.signal(number, self._request_stop)
         check_data_directory(self.layout)
+        check_privacy(self.layout, self.say)
         check_brokers(self.layout)
         check_apache_kafka(self.layout)
         purge_seconds, backups = interval_seconds(), NightlyBackups(self.layout)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tinykraft_wire.macos import fsync_path
 
-from board_cli.deployment import lock
+from board_cli.deployment import lock, privacy
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
@@ -70,6 +70,8 @@ def filling(layout: Layout) -> Iterator[None]:
         raise _in_use(layout, other.pid) from None
     try:
         _check_empty(layout)  # Checked again, now that the lock keeps other processes out.
+        if deployment().has_database_files:  # A volume's mode is left to Compose or Kubernetes.
+            privacy.restrict(layout.data)
         with _marked(layout):
             yield
     finally:
