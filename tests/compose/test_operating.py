@@ -63,6 +63,7 @@ def test_deleted_account_is_erased_from_every_volume(project: Project) -> None:
 
 def test_a_proxy_on_the_host_is_trusted(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("BOARD_PUBLIC_URL", "https://board.example.org")
+    monkeypatch.setenv("BOARD_SECURE", "off")  # Otherwise the shared project would stay secured.
     project.run("up", "--wait")
     monkeypatch.undo()
     try:

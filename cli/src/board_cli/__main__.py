@@ -219,7 +219,7 @@ def _add_up_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     up.add_argument(
         "--secure",
         action=argparse.BooleanOptionalAction,
-        help="TLS, a user for each service, ACLs, and a password for Valkey; remembered (default: on for a new public board)",
+        help="TLS, a user for each service, ACLs, and a password for Valkey; remembered (default: on for a public board)",
     )
     up.add_argument(
         "--low-memory",

@@ -19,7 +19,7 @@ from board_cli import services
 services.SERVICES.clear()
 before = set(sys.modules)
 from board_cli.compose import security
-security.start(security.Secrets(Path("secrets").absolute()), Path("keys"), Path("brokers"))
+security.start(security.Secrets(Path("secrets").absolute()), Path("keys"))
 packages = {name.partition(".")[0] for name in set(sys.modules) - before} - sys.stdlib_module_names
 print(*(name for name in packages if not name.startswith("_")))
 """

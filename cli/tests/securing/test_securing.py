@@ -11,7 +11,10 @@ import time
 from pathlib import Path
 
 import pytest
+from board_cli.__main__ import main
+from board_cli.commands import up
 from board_cli.compose import security as compose_security
+from board_cli.deployment import address
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.secret_paths import Secrets
 from board_cli.errors import CliError
@@ -24,13 +27,13 @@ from tinykraft_wire.tls.contexts import client_context
 
 
 def test_explicit_choice_overrides_the_stored_one_which_overrides_the_default(tmp_path: Path) -> None:
-    assert choice.decide(tmp_path, None, is_new_and_public=False) is None
-    assert choice.decide(tmp_path, None, is_new_and_public=True) is True
+    assert choice.decide(tmp_path, None, is_public=False) is None
+    assert choice.decide(tmp_path, None, is_public=True) is True
     choice.store(tmp_path, False)
-    assert choice.decide(tmp_path, None, is_new_and_public=True) is False
-    assert choice.decide(tmp_path, True, is_new_and_public=False) is True
+    assert choice.decide(tmp_path, None, is_public=True) is False
+    assert choice.decide(tmp_path, True, is_public=False) is True
     (tmp_path / choice.FILE).write_bytes(b"")  # A damaged file counts as secured.
-    assert choice.decide(tmp_path, None, is_new_and_public=False) is True
+    assert choice.decide(tmp_path, None, is_public=False) is True
 
 
 def test_invalid_value_of_board_secure_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -113,15 +116,31 @@ def test_the_manual_names_every_topic_and_group_that_needs_a_right() -> None:
     assert not [right for right in acls.needed() if f"`{right.name}`" not in text and not right.name.endswith(".dlt")]
 
 
-@pytest.mark.parametrize("is_new", [True, False])
-def test_under_compose_only_a_new_public_board_is_secured_by_default(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_new: bool
+@pytest.mark.parametrize(("wish", "is_secured"), [("", True), ("off", False)])
+def test_under_compose_a_trial_that_becomes_public_is_secured_unless_declined(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wish: str, is_secured: bool
 ) -> None:
-    places, brokers = Secrets(tmp_path / "secrets"), tmp_path / "brokers"
-    (brokers / "broker-1").mkdir(parents=True)
-    if not is_new:
-        (brokers / "broker-1/meta.properties").touch()
+    places = Secrets(tmp_path / "secrets")
+    monkeypatch.setenv(choice.VARIABLE, wish)
+    monkeypatch.setenv("BOARD_PUBLIC_URL", "")
+    compose_security.start(places, tmp_path / "keys")
+    assert not ClientFile.read(places.of("article") / "client.properties").is_secured
+    monkeypatch.delenv(choice.VARIABLE)
     monkeypatch.setenv("BOARD_PUBLIC_URL", "https://board.example.org")
-    compose_security.start(places, tmp_path / "keys", brokers)
-    assert ClientFile.read(places.of("article") / "client.properties").is_secured == is_new
-    assert ("StandardAuthorizer" in (places.brokers / "environment").read_text()) == is_new
+    compose_security.start(places, tmp_path / "keys")
+    assert ClientFile.read(places.of("article") / "client.properties").is_secured == is_secured
+    assert ("StandardAuthorizer" in (places.brokers / "environment").read_text()) == is_secured
+
+
+@pytest.mark.parametrize("stored", [None, False])
+def test_an_existing_board_that_is_public_is_secured_unless_declined(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: bool | None
+) -> None:
+    (tmp_path / "cluster-id").touch()
+    choice.store(tmp_path / "keys", stored)
+    monkeypatch.delenv(choice.VARIABLE, raising=False)
+    monkeypatch.setattr(address, "chosen", lambda data, port_base: "https://board.example.org")
+    started: list[Layout] = []
+    monkeypatch.setattr(up, "_detach", lambda layout, *args, **kwargs: started.append(layout) or 0)
+    assert main(["up", "--detach", "--data", str(tmp_path)]) == 0
+    assert [layout.secure for layout in started] == [stored is None]

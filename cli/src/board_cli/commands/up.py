@@ -28,7 +28,7 @@ from board_cli.installation import PROGRAM
 from board_cli.processes import sources
 from board_cli.securing import choice
 from board_cli.services import IN_CHECKOUT, SERVICES
-from board_cli.startup.preconditions import CLUSTER_FILE, check_brokers, check_data_directory
+from board_cli.startup.preconditions import check_brokers, check_data_directory
 from board_cli.supervisor.supervisor import Supervisor, already_running
 from board_cli.terminal import Terminal, plain_table
 from board_cli.upkeep import uploads
@@ -54,11 +54,10 @@ def run(arguments: argparse.Namespace) -> int:
     public_url = address.chosen(arguments.data, arguments.port_base)
     layout = Layout(arguments.data, arguments.port_base, servers, public_url=public_url, kafka_config=config)
     layout = replace(layout, valkey_maxmemory=valkey_maxmemory())
-    # TLS and passwords: --secure or BOARD_SECURE decides, else the stored choice, else they are on for a new public board.
+    # TLS and passwords: --secure or BOARD_SECURE decides, else the stored choice, else they are on for a public board.
     requested = choice.wished(arguments.secure)  # None if neither the option nor the variable is given.
-    is_new = not os.path.exists(layout.data / CLUSTER_FILE)
     key_directory = layout.paths.public_key_file.parent
-    is_secure = choice.decide(key_directory, requested, is_new_and_public=is_new and bool(layout.public_url))
+    is_secure = choice.decide(key_directory, requested, is_public=bool(layout.public_url))
     layout = replace(layout, secure=is_secure, low_memory=memory.is_low(arguments.low_memory))
     terminal = Terminal()
     layout = replace(layout, brokers=broker_count.choose(layout, arguments.brokers, terminal.say))

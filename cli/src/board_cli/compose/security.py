@@ -12,7 +12,7 @@ from pathlib import Path
 
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.board_config import KAFKA_CONFIG
-from board_cli.deployment.containers import BROKERS_DIRECTORY, SECRETS, SPARE_BROKER
+from board_cli.deployment.containers import SECRETS, SPARE_BROKER
 from board_cli.deployment.ports import HOST
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, VALKEY_PASSWORD_FILE, Secrets
 from board_cli.errors import CliError
@@ -27,14 +27,13 @@ LISTENERS = ("PLAINTEXT", "EXTERNAL", "CONTROLLER")
 HOSTS = (*(f"broker-{node}" for node in range(1, SPARE_BROKER + 1)), HOST, "localhost")
 
 
-def start(places: Secrets, keys: Path, brokers: Path) -> None:
+def start(places: Secrets, keys: Path) -> None:
     """Decide whether the board is secured, and write its secrets, or empty files if it is not.
 
-    `places` has the secrets' paths, `brokers` the brokers' data. Raises CliError for a bad BOARD_SECURE, OSError on a write.
+    `places` has the secrets' paths. Raises CliError for a bad BOARD_SECURE, OSError on a write.
     """
     is_public = bool(os.environ.get("BOARD_PUBLIC_URL", "").strip())
-    is_new = not any(brokers.glob("*/meta.properties"))  # No broker has formatted its data directory yet.
-    is_secure = choice.decide(keys, choice.wished(), is_new_and_public=is_new and is_public)
+    is_secure = choice.decide(keys, choice.wished(), is_public=is_public)
     choice.store(keys, is_secure)
     if is_secure:
         _secure(places)
@@ -96,7 +95,7 @@ def main(step: str) -> None:
     places = Secrets(Path(SECRETS))
     try:
         if step == "start":
-            start(places, KEYS, Path(BROKERS_DIRECTORY))
+            start(places, KEYS)
         elif step == "renew":
             renew(places, KEYS)
         else:

@@ -29,9 +29,9 @@ def stored(keys: Path) -> bool | None:
         return True
 
 
-def decide(keys: Path, wish: bool | None, *, is_new_and_public: bool) -> bool | None:
-    """Return `wish`, else the stored choice, else True for a new public board. None means unsecured by default."""
-    default = True if is_new_and_public else None
+def decide(keys: Path, wish: bool | None, *, is_public: bool) -> bool | None:
+    """Return `wish`, else the stored choice, else True for a public board. None means unsecured by default."""
+    default = True if is_public else None
     return next((choice for choice in (wish, stored(keys)) if choice is not None), default)
 
 
