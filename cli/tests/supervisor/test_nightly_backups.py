@@ -15,7 +15,9 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from board_cli.__main__ import main
 from board_cli.clients import notes
+from board_cli.commands import purge as purge_command
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
@@ -75,8 +77,8 @@ def board(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Board]:
         return SimpleNamespace(total=TOTAL, free=board.capacity - sum(file.stat().st_size for file in path.iterdir()))
 
     with LocalHTTPServer(("127.0.0.1", 0), Handler) as web:
-        board = Board(Layout(tmp_path, web.server_port), {"is_club": True, "time_zone": "Asia/Seoul"}, tmp_path / "script")
-        board.layout.paths.log_directory.mkdir()
+        site = {"is_club": True, "is_public": False, "time_zone": "Asia/Seoul"}
+        board = Board(Layout(tmp_path, web.server_port), site, tmp_path / "script")
         monkeypatch.setattr(nightly_backups, "START_SECONDS", 0)
         monkeypatch.setattr(preconditions, "FREE_BYTES_MIN", 0)
         monkeypatch.setattr(sys, "executable", str(board.script))
@@ -113,6 +115,42 @@ def test_learners_a_running_purge_and_the_setting_off_prevent_it(board: Board, m
     board.site["is_club"] = True
     monkeypatch.setenv("BOARD_BACKUPS", "off")
     assert (board.night(), board.names()) == ("", [])
+
+
+def test_a_public_board_is_backed_up_in_any_mode(board: Board) -> None:
+    board.site |= {"is_club": False, "is_public": True}
+    assert board.night() == "" and len(board.names()) == 1
+
+
+@pytest.mark.parametrize(("set_up_ago", "is_due"), [(60, True), (3 * 3600, False), (-3600, False)])
+def test_a_step_of_the_set_up_makes_one_more_backup_due(board: Board, set_up_ago: int, is_due: bool) -> None:
+    (name,) = board.has_old(time.strftime("nightly-%Y-%m-%dT%H%M%SZ.zip", time.gmtime(time.time() - 3600)))
+    (board.directory / name).touch()  # It ended after the set-up, but its rows are from its beginning.
+    note = board.layout.data / "notes/set-up"
+    note.parent.mkdir()
+    note.touch()
+    os.utime(note, (0, time.time() - set_up_ago))
+    assert board.night() == "" and len(board.names()) == 1 + is_due
+    assert board.night("exit 1") == ""  # It did not run.
+
+
+def test_under_compose_the_container_of_the_purge_makes_them(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOARD_IN_COMPOSE", "1")
+    monkeypatch.setenv("WEB_URL", f"http://127.0.0.1:{board.layout.port_base}")
+    board.script.write_text(f"#!/bin/sh\n{WRITE}\n")
+    board.script.chmod(0o700)
+    pauses = []
+
+    def pause(seconds: float) -> None:
+        pauses.append(seconds)
+        if len(pauses) > 1:
+            wait_until(board.names, "the archive")
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(purge_command, "time", SimpleNamespace(sleep=pause))
+    monkeypatch.setattr(purge_command.signal, "signal", lambda number, handler: None)
+    assert main(["purge", "--watch", "--data", str(board.layout.data)]) == 130
+    assert len(board.names()) == 1
 
 
 def test_it_leaves_the_lock_to_its_command_and_can_be_pointed_elsewhere(board: Board, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -198,7 +236,7 @@ def test_a_backup_that_hangs_is_stopped_at_its_deadline(board: Board, monkeypatc
 def test_status_reports_a_failure_until_a_success_or_for_a_day(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     notes.note_failed_backup(tmp_path, lacks_space=True)
     assert "too full" in notes.failed_backup_line(tmp_path)
-    notes.note_backup(tmp_path, is_complete=True)
+    notes.note_backup(tmp_path, time.time(), is_complete=True)
     assert notes.failed_backup_line(tmp_path) is None
     notes.note_failed_backup(tmp_path, lacks_space=False)
     assert "backup.log" in notes.failed_backup_line(tmp_path)

@@ -7,6 +7,7 @@ Times are seconds since the epoch. No command fails because its note cannot be w
 import json
 import os
 import time
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -21,8 +22,26 @@ CRON_JOB_SECONDS = 30 * 3600
 FAILURE_AGE_MAX_SECONDS = 24 * 3600
 
 
-def note_backup(data: Path, *, is_complete: bool) -> None:
-    _write(data, "backup", {"at": time.time(), "is_complete": is_complete})
+def note_backup(data: Path, began_at: float, *, is_complete: bool) -> None:
+    _write(data, "backup", {"at": began_at, "is_complete": is_complete})
+
+
+def note_manual_backup(data: Path, began_at: float, path: Path | None, *, is_complete: bool) -> None:
+    """Note a backup that the operator has made. Web offers its file, if it has one, for as long as that is unchanged."""
+    note: dict[str, Any] = {"at": began_at, "is_complete": is_complete}
+    if path is not None:
+        with suppress(OSError):  # A script may have moved it already.
+            status = path.stat()
+            note |= {"path": str(path.resolve()), "size": status.st_size, "modified_ns": status.st_mtime_ns}
+    _write(data, "manual-backup", note)
+
+
+def set_up_at(data: Path) -> float:
+    """Return when staff last advanced the set-up, or 0. Web writes this note (`board_web.site.set_up_note`)."""
+    try:
+        return (data / "notes" / "set-up").stat().st_mtime
+    except OSError:
+        return 0.0
 
 
 def note_failed_backup(data: Path, *, lacks_space: bool) -> None:

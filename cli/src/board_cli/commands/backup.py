@@ -17,7 +17,7 @@ from pathlib import Path
 from rich.filesize import decimal
 from rich.progress import Progress, TaskID
 
-from board_cli.clients.notes import note_backup
+from board_cli.clients.notes import note_backup, note_manual_backup
 from board_cli.deployment import uploads_record
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
@@ -49,13 +49,15 @@ def run(arguments: argparse.Namespace) -> int:
     terminal = Terminal(stderr=path is None)
     began = time.monotonic()
     try:
-        missing = _back_up(layout, path, terminal, is_nightly=arguments.nightly)
+        snapshot_at, missing = _back_up(layout, path, terminal, is_nightly=arguments.nightly)
     except output.NoRoom as error:
         if not arguments.nightly:
             raise
         terminal.say(str(error))
         return NO_ROOM
-    note_backup(layout.data, is_complete=not missing.is_loss)
+    note_backup(layout.data, snapshot_at, is_complete=not missing.is_loss)
+    if not arguments.nightly:
+        note_manual_backup(layout.data, snapshot_at, path, is_complete=not missing.is_loss)
     description = f"{path} ({decimal(path.stat().st_size)})" if path else "the backup"
     terminal.say(f"wrote {description} in {time.monotonic() - began:.1f} s; it has the board's keys, so keep it secret")
     if path and path.resolve().is_relative_to(layout.data):
@@ -66,8 +68,8 @@ def run(arguments: argparse.Namespace) -> int:
     return INCOMPLETE if missing.is_loss else 0
 
 
-def _back_up(layout: Layout, path: Path | None, terminal: Terminal, *, is_nightly: bool) -> _MissingUploads:
-    """Raises NoRoom or another CliError if no backup was made."""
+def _back_up(layout: Layout, path: Path | None, terminal: Terminal, *, is_nightly: bool) -> tuple[float, _MissingUploads]:
+    """Return a Unix time before which the backup has every write, and what it lacks. Raises NoRoom or another CliError."""
     try:
         _check_board(layout)
         # The output is opened first, so that a wrong path is reported without a wait for the lock.
@@ -76,7 +78,8 @@ def _back_up(layout: Layout, path: Path | None, terminal: Terminal, *, is_nightl
             _open_output(layout, path, is_nightly=is_nightly) as write,
             purge_lock.held(layout.data),
         ):
-            return _write_archive(layout, write, terminal)
+            began_at = time.time()
+            return began_at, _write_archive(layout, write, terminal)
     except OSError as error:
         place = path or "standard output"
         if error.filename and output.DRAFT_PREFIX not in str(error.filename):  # A temporary name would tell the user nothing.

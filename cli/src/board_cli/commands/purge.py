@@ -2,12 +2,13 @@
 
 This module checks, locks and records each attempt in a `Record`; `Purge` does the erasing. `--job` is the periodic run, which
 purges only when there is something to erase, and only the partitions that hold it. `--watch` starts that run whenever it is due,
-for Docker Compose, which lacks the supervisor process that otherwise does so.
+for Docker Compose, which lacks the supervisor process that otherwise does so. For the same reason it makes the nightly backups.
 """
 
 import argparse
 import signal
 import time
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
@@ -16,12 +17,14 @@ from confluent_kafka import KafkaException
 
 from board_cli.clients.notes import note_purge
 from board_cli.deployment import lock
+from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import RETRY_SECONDS, History, Record, interval_seconds
 from board_cli.deployment.state import require_running
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.services import TOPICS
+from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep.purging import cluster, reading
 from board_cli.upkeep.purging.steps import Purge, is_needed_by_a_service
@@ -36,14 +39,15 @@ def run(arguments: argparse.Namespace) -> int:
     terminal = Terminal()
     try:
         if arguments.watch:
-            _watch(arguments.data, terminal)
+            with closing(NightlyBackups(deployment().layout(arguments.data))) as backups:
+                _watch(arguments.data, backups, terminal)
         _once(arguments.data, terminal, is_job=arguments.job)
     except OSError as error:
         raise CliError(f"the purge cannot keep its record: {error}") from error
     return 0
 
 
-def _watch(data: Path, terminal: Terminal) -> NoReturn:
+def _watch(data: Path, backups: NightlyBackups, terminal: Terminal) -> NoReturn:
     record, seconds = Record(data), interval_seconds()
     record.note_start(seconds)
     note_purge(data)  # Publishes the record's state for the staff's health page.
@@ -51,8 +55,9 @@ def _watch(data: Path, terminal: Terminal) -> NoReturn:
     terminal.say(status_line)
     while True:
         time.sleep(WATCH_SECONDS)
+        backups.tick()
         try:
-            if record.is_due():
+            if record.is_due() and not backups.is_running:
                 _once(data, terminal, is_job=True)
         except CliError as error:
             terminal.say(f"the purge has failed: {error}")

@@ -1,7 +1,7 @@
-"""Runs `board backup` on a club's board whenever it has none since the last 4:00, and reports failures (ADR 0142).
+"""Runs `board backup` on a public board or a club's whenever it has none since the last 4:00 or its set-up (ADR 0142).
 
 That command takes the purge's lock, leaves the disk's reserve free, and succeeds only when its archive is on disk and has been
-read back. Older archives are deleted after such a success, and at no other time.
+read back. Older archives are deleted after such a success, and at no other time. A failure is reported to staff.
 """
 
 import http.client
@@ -14,11 +14,11 @@ import time
 from contextlib import closing, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
+from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
-from board_cli.clients.notes import note_failed_backup
+from board_cli.clients.notes import note_failed_backup, set_up_at
 from board_cli.deployment.layout import Layout
-from board_cli.deployment.ports import HOST
 from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
@@ -28,13 +28,13 @@ from board_cli.upkeep.backups import exit_status, output, retention
 
 NIGHT = timedelta(hours=4)  # The time of day, in the board's time zone.
 START_SECONDS = 300  # The pause after the board's start.
-POLL_SECONDS = 600  # The pause between two checks whether a backup is due.
+POLL_SECONDS = 60  # The pause between two checks whether a backup is due.
 RETRY_SECONDS = 3 * 3600  # The pause after a failure.
 DEADLINE_HOURS = 4  # A backup that hangs would otherwise hold the purge's lock for ever.
 
 
 class NightlyBackups:
-    """The supervisor calls `tick` from its main loop. The constructor raises CliError if BOARD_BACKUPS is not usable."""
+    """The supervisor, or under Compose `purge --watch`, calls `tick`. The constructor raises CliError for a bad BOARD_BACKUPS."""
 
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
@@ -49,6 +49,10 @@ class NightlyBackups:
         # The running backup, and the archive that it writes.
         self._child: Child | None = None
         self._new_archive = Path()
+
+    @property
+    def is_running(self) -> bool:
+        return self._child is not None
 
     def tick(self) -> None:
         try:
@@ -81,23 +85,30 @@ class NightlyBackups:
             self._start()
 
     def _is_due(self) -> bool:
-        zone = _time_zone_of_club(self._layout)
+        zone = _time_zone_if_backed_up(self._layout)
         if zone is None:
             return False
         now = datetime.now(zone)
         midnight = (now - NIGHT).replace(hour=0, minute=0, second=0, microsecond=0)
         last_night = midnight + NIGHT
-        written_times = [archive.stat().st_mtime for archive in retention.archives(self._directory)]
-        # An archive from the future does not count, or a clock that was set back would suspend the backups.
-        return not any(last_night.timestamp() <= written_at <= now.timestamp() for written_at in written_times)
+        archives = retention.archives(self._directory)
+        written_times = [archive.stat().st_mtime for archive in archives]
+        # Times in the future do not count, or a clock that was set back would suspend the backups, or repeat them for ever.
+        if not any(last_night.timestamp() <= written_at <= now.timestamp() for written_at in written_times):
+            return True
+        set_up = set_up_at(self._layout.data)
+        has_newer = any(set_up <= retention.began_at(archive) <= now.timestamp() for archive in archives)
+        return 0 < set_up <= now.timestamp() and not has_newer
 
     def _start(self) -> None:
+        self._log_path.parent.mkdir(exist_ok=True)
+        self._log_path.write_bytes(b"")  # It keeps only the last attempt, because nothing rotates it under Compose.
         self._directory.mkdir(mode=0o700, exist_ok=True)
         output.remove_dead_drafts(self._directory)
         if retention.room_bytes(self._directory) <= 0:
             self._fail_for_room()
             return
-        self._new_archive = self._directory / time.strftime("nightly-%Y-%m-%dT%H%M%SZ.zip", time.gmtime())
+        self._new_archive = self._directory / time.strftime(f"{retention.STEM}.zip", time.gmtime())
         data = self._layout.data
         command = (sys.executable, "-P", "-m", "board_cli", "backup", str(self._new_archive), "--nightly", "--data", str(data))
         spec = ProcessSpec("backup", command, data, dict(os.environ), stage=0, port=0)
@@ -148,13 +159,13 @@ def _checked_directory(setting: str, data: Path) -> Path:
     return directory
 
 
-def _time_zone_of_club(layout: Layout) -> ZoneInfo | None:
-    """Ask web, since staff choose the mode and the time zone. Return None if the board is no club, or web does not answer."""
-    port = layout.port_numbers.web_port(SERVICES["web"])
+def _time_zone_if_backed_up(layout: Layout) -> ZoneInfo | None:
+    """Ask web, since staff choose the mode and the time zone. Return None for a learner's local board, or without an answer."""
+    address = urlsplit(layout.url(SERVICES["web"])).netloc
     try:
-        with closing(http.client.HTTPConnection(HOST, port, READY_PROBE_TIMEOUT_SECONDS)) as web:
+        with closing(http.client.HTTPConnection(address, timeout=READY_PROBE_TIMEOUT_SECONDS)) as web:
             web.request("GET", "/v1/site")
             site = json.load(web.getresponse())
-        return ZoneInfo(site["time_zone"]) if site["is_club"] else None
+        return ZoneInfo(site["time_zone"]) if site["is_public"] or site["is_club"] else None
     except (OSError, http.client.HTTPException, ValueError, KeyError):
         return None  # If that lasts for two days, /mod/system reports an old backup.

@@ -1,11 +1,13 @@
 """Decides how much of a disk the nightly backups may take, and which older archives a new one replaces (ADR 0142)."""
 
 import shutil
+from datetime import UTC, datetime
 from pathlib import Path
 
 from board_cli.startup import preconditions
 
-PATTERN = "nightly-*.zip"  # Web offers the newest for download (`board_web.staff.backups`).
+PATTERN = "nightly-*.zip"  # Web offers the newest for download (`board_web.staff.backup_files`).
+STEM = "nightly-%Y-%m-%dT%H%M%SZ"  # The time, in UTC, at which the backup began.
 INCOMPLETE_SUFFIX = ".incomplete.zip"  # Such an archive can be restored, but lacks uploads that the board has lost.
 KEPT = 7
 # The smaller of these two stays free. Below that, /mod/system warns of the disk.
@@ -17,6 +19,14 @@ GROWTH_FACTOR = 1.25  # The next archive gets this many times the room of the ne
 def archives(directory: Path) -> list[Path]:
     """Return the nightly archives, the oldest first."""
     return sorted(directory.glob(PATTERN))
+
+
+def began_at(archive: Path) -> float:
+    """Return the Unix time in an archive's name, or 0 if the board has not given that name."""
+    try:
+        return datetime.strptime(archive.name.partition(".")[0], STEM).replace(tzinfo=UTC).timestamp()
+    except ValueError:
+        return 0.0
 
 
 def reserve_bytes(directory: Path) -> int:
