@@ -9,6 +9,7 @@ import json
 import re
 import tempfile
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -192,5 +193,5 @@ def check_download(board: RunningBoard, story: Json, treasurer: Browser, backups
     for code in ({}, {"code": used}):
         assert not board.ask("web", "POST", "tokens", {"name": TREASURER, "password": PASSWORD} | code).ok
     backups.mkdir(exist_ok=True)
-    (backups / "nightly-9999.zip").write_bytes(b"an archive")  # It is the newest, also if the board has made one.
+    (backups / f"nightly-{datetime.now(UTC):%Y-%m-%dT%H%M%SZ}.zip").write_bytes(b"an archive")
     assert treasurer.send("/mod/backup", password=PASSWORD, code=unused).content == b"an archive"

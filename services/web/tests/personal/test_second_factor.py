@@ -189,7 +189,8 @@ def test_recovery_codes_outlast_the_boards_keys(phone: Phone, settings: Any) -> 
 
 
 @pytest.fixture
-def archive(settings: Any, tmp_path: Path) -> bytes:
+def archive(settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> bytes:
+    monkeypatch.setattr("board_web.site.set_up_note.moment", lambda: 0.0)  # The archives are newer than the set-up.
     settings.DATA_DIRECTORY, content = str(tmp_path), b"PK" * 100_000
     (tmp_path / "backups").mkdir()
     (tmp_path / "backups/nightly-2026-02-28T190000Z.zip").write_bytes(b"older")
@@ -221,7 +222,8 @@ def test_a_download_needs_permission_password_and_code(new_phone: Phone, archive
     manage("staff", "--second-factor=allow", "olga")
     assert download(new_phone, code="") is download(new_phone, password="not the password") is None
     assert backups.recent_downloads().state == "well"
-    assert download(new_phone) == archive
+    assert not backups.has_copy()
+    assert download(new_phone) == archive and backups.has_copy()
 
 
 @pytest.mark.parametrize("cause", ["forbid", "remove", "staff"])

@@ -15,11 +15,11 @@ from types import SimpleNamespace
 import pytest
 from board_services import BoardServices
 from board_web.accounts import admission
-from board_web.accounts.models import User
+from board_web.accounts.models import Delivery, Invitation, User
 from board_web.mail import smtp
 from board_web.moderation import reports
 from board_web.site.current import current
-from board_web.staff import health_notes
+from board_web.staff import backups, health_notes
 from board_web.staff.health_findings import Finding, State
 from django.apps import apps
 from django.db import connection
@@ -59,7 +59,20 @@ def test_each_checklist_step_is_completed_by_its_own_action(staff: Visitor, monk
     staff.post("/settings/email", email="chair@example.org", password=PASSWORD)
     assert "6 of 7 done" in staff.get(PAGE).text
     monkeypatch.setattr(health_notes, "backup", lambda: Finding(State.WELL, ""))
+    assert "6 of 7 done" in staff.get(PAGE).text
+    monkeypatch.setattr(backups, "has_copy", lambda: True)
     assert "Your board is ready 7 of 7 done" in staff.get(PAGE).text
+
+
+def test_an_invitation_that_has_brought_nobody_completes_nothing(staff: Visitor, join: Join) -> None:
+    staff.post("/mod/sign-up/invitations", PAGE, uses=20, days=7)
+    assert completed_steps(staff) == ["Invite"]
+    Invitation.objects.update(delivery=Delivery.FAILED)
+    assert completed_steps(staff) == []
+    admission.revoke(Invitation.objects.get().id)
+    assert completed_steps(staff) == []
+    join("mina")
+    assert completed_steps(staff) == ["Invite"]
 
 
 def test_creating_a_board_completes_its_checklist_step(staff: Visitor) -> None:

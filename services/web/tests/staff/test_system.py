@@ -77,8 +77,8 @@ def page_text(
     stub_cluster(monkeypatch)
     Record(tmp_path).note_start(DAY)  # The interval of the purge. 0 turns it off.
     notes.note_purge(tmp_path)
-    notes.note_backup(tmp_path, is_complete=True)
     staff = join("olga", is_staff=True, language="en")
+    notes.note_backup(tmp_path, time.time(), is_complete=True)
     return lambda path="/mod/system": " ".join(staff.get(path).text.split())
 
 
@@ -110,6 +110,8 @@ def test_the_overview_shows_what_needs_attention(
     page_text: Callable[..., str], tmp_path: Path, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("board_web.staff.overview.WAIT_SECONDS", health_parts.DEADLINE_SECONDS)  # For a busy machine.
+    assert "Completed: Back up" not in page_text("/mod/overview")  # Nobody has a copy of the nightly backup.
+    notes.note_manual_backup(tmp_path, time.time(), None, is_complete=True)
     text = page_text("/mod/overview")
     assert "Nothing is waiting" in text and "Completed: Back up" in text
     (tmp_path / "notes" / "backup.json").unlink()
@@ -140,12 +142,23 @@ def test_failed_nightly_backup_is_reported_until_the_next_backup(page_text: Call
     for lacks_space, advice in ((True, "disk is too full"), (False, "log/backup.log")):
         notes.note_failed_backup(tmp_path, lacks_space=lacks_space)
         assert "The nightly backup failed" in (text := page_text()) and advice in text
-    notes.note_backup(tmp_path, is_complete=True)
+    notes.note_backup(tmp_path, time.time(), is_complete=True)
     assert "The board is well." in page_text()
 
 
+def test_a_backup_from_before_the_set_up_does_not_count(
+    page_text: Callable[..., str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    notes.note_backup(tmp_path, time.time() - 600, is_complete=True)
+    notes.note_manual_backup(tmp_path, time.time() - 600, None, is_complete=True)
+    assert "older than the board’s set-up" in (text := page_text()) and "Needs attention" not in text
+    assert "Completed: Back up" not in page_text("/mod/overview")
+    monkeypatch.setattr("board_web.staff.health_notes.SET_UP_BACKUP_SECONDS", 0)
+    assert "1 thing needs your attention." in page_text()
+
+
 def test_incomplete_backup_is_reported(page_text: Callable[[], str], tmp_path: Path) -> None:
-    notes.note_backup(tmp_path, is_complete=False)
+    notes.note_backup(tmp_path, time.time(), is_complete=False)
     assert "lacks pictures or files" in page_text()
 
 
@@ -179,7 +192,7 @@ def test_in_kubernetes_backup_and_purge_states_are_read_from_valkey(
     assert text.count("Unknown") == 3 and "not everything could be checked" in text and "deploy/club-commands" in text
     Record(tmp_path).note(History(erased_until=time.time()))
     notes.note_purge(tmp_path)
-    notes.note_backup(tmp_path, is_complete=True)
+    notes.note_backup(tmp_path, time.time(), is_complete=True)
     text = page_text()
     assert text.count("Unknown") == 1 and "cannot be measured" in text
 

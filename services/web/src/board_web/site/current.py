@@ -13,7 +13,7 @@ from django.db.models.functions import Concat
 from servicekit.runtime.outages import log_failure
 
 from board_web import own_changes
-from board_web.site import zone
+from board_web.site import set_up_note, zone
 from board_web.site.models import ONLY_ID, Site, Step
 
 log = logging.getLogger(__name__)
@@ -53,7 +53,8 @@ class Current:
     def mark_saved(self, step: Step) -> None:
         """Record that staff have saved this step of the set-up checklist. `saved_steps` is a space-separated list."""
         Site.objects.get_or_create(id=ONLY_ID)
-        Site.objects.exclude(saved_steps__contains=step).update(saved_steps=Concat("saved_steps", Value(f" {step}")))
+        if Site.objects.exclude(saved_steps__contains=step).update(saved_steps=Concat("saved_steps", Value(f" {step}"))):
+            set_up_note.renew()
         self.load()
 
     def follow(self, *loaders: Callable[[], object]) -> None:

@@ -1,13 +1,10 @@
-"""The download of the newest nightly backup, and how the other staff learn of it (ADR 0142)."""
+"""The download of the newest backup, and how the other staff learn of it (ADR 0142)."""
 
 import logging
-import os
 import shlex
-from datetime import timedelta
-from pathlib import Path
+from datetime import UTC, datetime, timedelta
 
 from board_rules.decisions.models import Decision
-from django.conf import settings
 from django.http import FileResponse, HttpRequest, HttpResponse
 from django.urls import reverse
 from django.utils import timezone, translation
@@ -21,6 +18,8 @@ from board_web import deployment, task_rows
 from board_web.accounts import second_factor, selectors, standing
 from board_web.accounts.models import User
 from board_web.mail import mailer, subscriptions
+from board_web.site import set_up_note
+from board_web.staff import backup_files, health_notes
 from board_web.staff.health_findings import Finding, State
 from board_web.ui.forms import CodeForm
 from board_web.ui.responses import form_page
@@ -36,13 +35,12 @@ TOLD = gettext_lazy("%(names)s downloaded a backup with all private data. If tha
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def download(request: HttpRequest, user: User) -> HttpResponse:
-    directory = Path(os.environ.get("BOARD_BACKUPS", "").strip() or Path(settings.DATA_DIRECTORY, "backups"))
-    path = max(directory.glob("nightly-*.zip"), default=None) if directory.is_absolute() else None
+    backup = backup_files.newest()
     is_allowed = (factor := second_factor.of(user)) is not None and factor.may_download
     form = CodeForm(request.POST or None)
-    if not (path and is_allowed and form.is_confirmed_by(user, request.META["REMOTE_ADDR"])):
+    if not (backup and is_allowed and form.is_confirmed_by(user, request.META["REMOTE_ADDR"])):
         command = f"{deployment.board_command('staff')} {shlex.quote(user.name)} --backups allow"
-        return form_page(request, "staff/backup.html", form, path=path, is_allowed=is_allowed, command=command)
+        return form_page(request, "staff/backup.html", form, is_allowed=is_allowed, command=command, **_describe(backup))
     decision = standing.draft(ACTION, user, user, "")
     with standing.deciding(user, user):
         decision.save(force_insert=True)
@@ -54,9 +52,25 @@ def download(request: HttpRequest, user: User) -> HttpResponse:
                 server.send("backup mail", other, mailer.compose(other, _("Backup downloaded"), [TOLD % {"names": user.name}]))
         except task_rows.TryAgain as error:
             log.error("%s; it is not tried again", error)
-    response = FileResponse(path.open("rb"), as_attachment=True, content_type="application/zip")
+    response = FileResponse(backup.path.open("rb"), as_attachment=True, content_type="application/zip")
     response.block_size = 1 << 16
     return response  # type: ignore[return-value]  # The decorators only pass it on.
+
+
+def _describe(backup: backup_files.Backup | None) -> dict[str, object]:
+    context: dict[str, object] = {"backup": backup, "backup_command": health_notes.backup_command()}
+    if backup is not None:
+        context["made"] = health_notes.shown(backup.began_at)["time"]
+        if (manual_at := health_notes.manual_backup_at()) > backup.began_at:  # Its file was moved, or went into a pipe.
+            context["newer"] = health_notes.shown(manual_at)["time"]
+    return context
+
+
+def has_copy() -> bool:
+    """Return whether somebody has downloaded or made a backup since the set-up. A nightly one alone dies with the server."""
+    set_up_at = set_up_note.moment()
+    downloads = Decision.objects.filter(action=ACTION, created_at__gt=datetime.fromtimestamp(set_up_at, UTC))
+    return health_notes.manual_backup_at() > set_up_at or downloads.exists()
 
 
 def recent_downloads() -> Finding:

@@ -2,14 +2,15 @@
 
 from typing import NamedTuple
 
+from django.contrib.auth.hashers import UNUSABLE_PASSWORD_PREFIX
 from django.urls import reverse
 from django.utils.translation import gettext as _
 
 from board_web.accounts import admission
-from board_web.accounts.models import User
+from board_web.accounts.models import Delivery, User
 from board_web.mail import smtp
 from board_web.site.models import Site, Step
-from board_web.staff import health_notes
+from board_web.staff import backups, health_notes
 from board_web.staff.health_findings import State
 
 
@@ -25,11 +26,11 @@ def items(site: Site, user: User | None = None) -> list[Item]:
         return reverse("staff:settings", query={"at": name}, fragment=name)
 
     saved = site.saved_steps.split()  # The steps whose form staff have saved.
-    has_invited = Step.INVITED in saved or admission.unused().filter(makes_staff=False).exists()  # Or an open invitation.
+    has_invited = _has_open_invitation() or (Step.INVITED in saved and _has_several_people())
     mail_hint = _("For password resets and notifications.")
     if smtp.is_configured() and not smtp.is_tested():
         mail_hint = _("Send a test message to see that it works.")
-    has_backup = health_notes.backup().state == State.WELL
+    has_backup = health_notes.backup().state == State.WELL and backups.has_copy()
     own_address = _("Add your own e-mail address"), _("For a forgotten password."), reverse("personal:change-email")
     return [
         Item(_("Choose a name and a look"), _("Name, logo and colour."), section("look"), Step.LOOK in saved),
@@ -38,5 +39,14 @@ def items(site: Site, user: User | None = None) -> list[Item]:
         Item(_("Connect mail"), mail_hint, section("mail"), smtp.is_tested()),
         *([Item(*own_address, bool(user.email))] if user is not None and smtp.is_configured() else []),
         Item(_("Invite your members"), _("One link can be for a whole group."), reverse("pages:admission"), has_invited),
-        Item(_("Back up your board"), _("A recent backup; keep a copy elsewhere."), reverse("staff:system"), has_backup),
+        Item(_("Back up your board"), _("Download a backup, and keep it elsewhere."), reverse("staff:backup"), has_backup),
     ]
+
+
+def _has_open_invitation() -> bool:
+    return admission.unused().filter(makes_staff=False).exclude(delivery=Delivery.FAILED).exists()
+
+
+def _has_several_people() -> bool:
+    """An invitation that was revoked, has expired or never arrived has brought nobody. Sample accounts have no password."""
+    return User.objects.exclude(password__startswith=UNUSABLE_PASSWORD_PREFIX)[:2].count() > 1
