@@ -445,7 +445,6 @@ services:
       BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
     volumes:
       - private-keys:/keys/private
-      - broker-1:/brokers/broker-1:ro
       - authority-secrets:/secrets/authority
       - brokers-secrets:/secrets/brokers
       - valkey-secrets:/secrets/valkey
@@ -596,7 +595,7 @@ services:
       notification: *started
       notification-worker: *started
 
-  # Periodically erases deleted data from all files.
+  # Periodically erases deleted data from all files, and makes the nightly backups.
   purge:
     extends: { file: deploy/compose/base.yml, service: service }
     image: board${BOARD_NUMBER:-}/web

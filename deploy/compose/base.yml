@@ -53,6 +53,8 @@ services:
       BOARD_IGNORE_GROUPS: ${BOARD_IGNORE_GROUPS:-}
       # Where web finds the notes of backups and purges.
       BOARD_DATA: /data
+      # The container `purge` makes the nightly backups, and web offers them.
+      BOARD_BACKUPS: ${BOARD_BACKUPS:-}
       # What links begin with when there is no public address.
       BOARD_LOCAL_URL: http://127.0.0.1:${WEB_PORT:-${BOARD_NUMBER:-}8000}
       # Tells the cookies of a second board from those of the first on the same machine.

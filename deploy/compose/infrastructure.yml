@@ -113,7 +113,7 @@ services:
       sh /secrets/scripts/repair-aof.sh
       valkey-server /secrets/valkey.conf --appendonly yes --appendfsync everysec
       --maxmemory ${BOARD_VALKEY_MAXMEMORY:-1gb} --maxmemory-policy noeviction --save "" --hz 2 --protected-mode no
-    environment: { BOARD_SECURE: "${BOARD_SECURE:-}" }
+    environment: { BOARD_SECURE: "${BOARD_SECURE:-}", BOARD_PUBLIC_URL: "${BOARD_PUBLIC_URL:-}" }
     volumes: [valkey:/data, valkey-secrets:/secrets:ro]
     depends_on: *after-secrets
     healthcheck:

@@ -72,7 +72,6 @@ SECURING = """
       BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
     volumes:
       - private-keys:/keys/private
-      - broker-1:/brokers/broker-1:ro
       @HOLDERS
     depends_on: { board-scripts: *completed }
     healthcheck:
@@ -178,7 +177,7 @@ RESTORING = """
       @STARTED
 """
 PURGING = """
-  # Periodically erases deleted data from all files.
+  # Periodically erases deleted data from all files, and makes the nightly backups.
   purge:
     extends: { file: deploy/compose/base.yml, service: service }
     image: board${BOARD_NUMBER:-}/web
