@@ -88,7 +88,7 @@ def test_the_operators_file_is_offered_while_it_is_the_newest_and_unchanged(chai
     assert newer in offer(chair)
     (data / "backups" / newer).unlink()
     file.write_bytes(b"something else")
-    assert older in offer(chair) and "has a newer one" in offer(chair)
+    assert older in offer(chair) and "has a newer one" in offer(chair) and "Your text has been kept" not in offer(chair)
 
 
 def test_foreign_and_future_names_are_passed_over_and_a_lack_of_files_is_told(chair: Visitor, data: Path) -> None:

@@ -62,7 +62,7 @@ def _describe(backup: backup_files.Backup | None) -> dict[str, object]:
     if backup is not None:
         context["made"] = health_notes.shown(backup.began_at)["time"]
         if (manual_at := health_notes.manual_backup_at()) > backup.began_at:  # Its file was moved, or went into a pipe.
-            context["newer"] = health_notes.shown(manual_at)["time"]
+            context["manual_made"] = health_notes.shown(manual_at)["time"]
     return context
 
 
