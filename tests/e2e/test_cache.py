@@ -55,7 +55,7 @@ class Read:
         # A prefetch counts no view, so it changes nothing.
         sent = {"Sec-Purpose": "prefetch"} | (headers or {}) | (bearer(self.token) if self.token else {})
         response = requests.get(self.url, headers=sent, timeout=ANSWER_TIMEOUT_SECONDS, allow_redirects=False)
-        check_headers(response.headers, self.url, is_for_member=bool(self.token) and response.ok)
+        check_headers(response.headers, self.url)
         return response
 
     @property

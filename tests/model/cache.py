@@ -230,8 +230,7 @@ class CacheChecks:
 
     def _judge(self, read: Read, before: Response, cached: Response) -> bool:
         """Return whether the two are equal. If not, a second bypass tells whether the board itself has changed meanwhile."""
-        is_for_member = bool(read.browser.token) and cached.status == HTTPStatus.OK
-        check_headers(cached.headers, str(read), is_for_member=is_for_member)
+        check_headers(cached.headers, str(read))
         if _whole(cached) == _whole(before):
             self.hits[read.route] += is_hit(cached.headers)
             return True

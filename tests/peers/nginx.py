@@ -1,4 +1,4 @@
-"""Runs a real nginx that compresses JSON in front of a board, on 127.0.0.1 only."""
+"""Runs a real nginx that compresses JSON or caches in front of a board, on 127.0.0.1 only."""
 
 import contextlib
 import os
@@ -26,8 +26,7 @@ http {{
     fastcgi_temp_path fastcgi;
     uwsgi_temp_path uwsgi;
     scgi_temp_path scgi;
-    gzip on;
-    gzip_types application/json;
+    {directives}
     server {{
         listen {host}:{port};
         location / {{
@@ -39,11 +38,21 @@ http {{
 """
 
 
+def compressing_nginx(directory: Path, board_url: str) -> contextlib.AbstractContextManager[str]:
+    return _nginx(directory, board_url, "gzip on; gzip_types application/json;")
+
+
+def caching_nginx(directory: Path, board_url: str) -> contextlib.AbstractContextManager[str]:
+    """This one keeps a response of any status for ten minutes, unless its headers forbid that."""
+    return _nginx(directory, board_url, "proxy_cache_path cache keys_zone=all:1m; proxy_cache all; proxy_cache_valid any 10m;")
+
+
 @contextlib.contextmanager
-def compressing_nginx(directory: Path, board_url: str) -> Iterator[str]:
+def _nginx(directory: Path, board_url: str, directives: str) -> Iterator[str]:
     """Run the proxy during the block, and yield its address."""
     (port,) = free_ports(1)
-    (directory / "nginx.conf").write_text(CONFIGURATION.format(host=HOST, port=port, board_url=board_url), "utf-8")
+    configuration = CONFIGURATION.format(host=HOST, port=port, board_url=board_url, directives=directives)
+    (directory / "nginx.conf").write_text(configuration, "utf-8")
 
     def is_listening() -> bool:
         assert process.poll() is None, "nginx has exited; see its output"

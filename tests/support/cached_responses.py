@@ -27,9 +27,9 @@ def part_in_feed(value: Any) -> Any:
     return value
 
 
-def check_headers(headers: Mapping[str, str], where: str, *, is_for_member: bool) -> None:
-    """The gateway's own directives must reach no client, and no outside cache may store a member's response."""
+def check_headers(headers: Mapping[str, str], where: str) -> None:
+    """The gateway's own directives must reach no client, and no outside cache may store a response."""
     internal = [name for name in headers if name.lower().startswith("gateway-cache")]
     assert not internal, f"{where} has the headers {internal}"
     directives = {directive.strip() for directive in headers.get("Cache-Control", "").split(",")}
-    assert not is_for_member or directives & {"private", "no-store"}, f"{where} has only the cache directives {directives}"
+    assert directives & {"private", "no-store"}, f"{where} has only the cache directives {directives}"

@@ -22,6 +22,7 @@ ROOT_URLCONF = "servicekit.urls"
 COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.db", "servicekit.upkeep.erasing"]
 """The apps that every service needs. Begin INSTALLED_APPS with them."""
 MIDDLEWARE = [
+    "servicekit.rest.caching.CacheControlMiddleware",
     "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
     "servicekit.rest.cors.CorsMiddleware",

@@ -152,6 +152,7 @@ def test_a_complete_head_in_one_packet_is_limited(client: Client, excess: int, s
     padding = b"a" * (HEAD_BYTES_MAX - len(head(headers=b"X: \r\n")) + excess)
     client.send(head(headers=b"X: %s\r\n" % padding))
     assert client.statuses == [status]
+    assert b"cache-control: private, no-cache" in client.received
 
 
 def test_a_body_may_have_many_small_chunks(client: Client) -> None:

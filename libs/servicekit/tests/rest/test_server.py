@@ -58,7 +58,7 @@ def test_a_request_that_has_waited_too_long_gets_503(tmp_path: Path) -> None:
     with ServiceProcess(manage, "web", tmp_path / "log") as web:
         answer = requests.post(f"{web.url}/v1/things", timeout=30)
     assert (answer.status_code, answer.headers["Retry-After"], answer.json()["code"]) == (503, "1", "unavailable")
-    assert answer.headers["Connection"] == "close"
+    assert (answer.headers["Connection"], answer.headers["Cache-Control"]) == ("close", "private, no-cache")
 
 
 def test_only_surplus_connections_are_refused_and_a_stop_breaks_an_unfinished_request(tmp_path: Path) -> None:
@@ -69,6 +69,7 @@ def test_only_surplus_connections_are_refused_and_a_stop_breaks_an_unfinished_re
         connection.request("GET", "/status/200")
         with connection.getresponse() as response:
             response.read()
+            assert response.headers["Cache-Control"] == "private, no-cache"
             return response.status
 
     with ExitStack() as stack:

@@ -68,6 +68,7 @@ INSTALLED_APPS = [
     "servicekit.outbox",
 ]
 MIDDLEWARE = [
+    "servicekit.rest.caching.CacheControlMiddleware",
     "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
     "board_web.server.cors.CorsMiddleware",

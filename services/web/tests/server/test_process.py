@@ -49,6 +49,8 @@ def test_process_serves_compressed_pages_and_immutable_static_files(web: Service
         for path in files:
             answer = requests.get(f"{web.url}{path}", timeout=30)
             assert answer.ok and "immutable" in answer.headers["Cache-Control"]
+            without_hash = re.sub(r"\.[0-9a-f]{12}\.", ".", path)
+            assert "max-age=0" in requests.get(f"{web.url}{without_hash}", timeout=30).headers["Cache-Control"]
         assert requests.get(f"{web.url}/static/../settings.py", timeout=30).status_code == 404
     assert "Traceback" not in web.log_text()
 

@@ -108,18 +108,13 @@ def credentials_of(request: HttpRequest | Request) -> str | None:
 
 
 class ReadingMiddleware:
-    """Refuses undeclared routes, and guests of a members-only site. It also keeps private responses out of shared caches."""
+    """Refuses undeclared routes, and guests of a members-only site."""
 
     def __init__(self, get_response: Callable[[HttpRequest], HttpResponseBase]) -> None:
         self._get_response = get_response
 
     def __call__(self, request: HttpRequest) -> HttpResponseBase:
-        response = self._get_response(request)
-        # Writes always get the header. Many compute a scope only if their target exists, which the header must not reveal.
-        is_personal = request.method not in _READS or "HTTP_AUTHORIZATION" in request.META
-        if is_personal or (_SCOPE in request.META and not scope_of(request).policy.is_public):
-            response.setdefault("Cache-Control", "private, no-cache")
-        return response
+        return self._get_response(request)
 
     def process_view(self, request: HttpRequest, view: Callable[..., Any], *arguments: Any) -> HttpResponseBase | None:
         rule = rule_of(view)

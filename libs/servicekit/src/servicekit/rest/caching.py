@@ -1,16 +1,32 @@
-"""Lets a view allow the board's gateway to cache its response (ADR 0203).
+"""Keeps responses out of other people's caches, and lets a view allow the board's gateway to cache one (ADR 0203).
 
-The directives are in headers of their own, as in RFC 9213. So browsers and other proxies ignore them, and the gateway removes
-them. What those may store is still decided by `Cache-Control` alone.
+Only the gateway learns when a post is deleted or becomes private. Its directives are in headers of their own, as in RFC 9213,
+which it removes. Browsers and proxies follow `Cache-Control` alone.
 """
 
+from collections.abc import Callable
 from typing import TypeVar
 
-from django.http import HttpResponseBase
+from django.http import HttpRequest, HttpResponseBase
 
+# No shared cache may store such a response, and a browser must revalidate its copy. Without any Cache-Control, a cache chooses a
+# lifetime by itself (RFC 9111, 4.2.2), also for redirects and errors.
+DEFAULT_CACHE_CONTROL = "private, no-cache"
 CONTROL, GROUPS, EPOCH = "Gateway-Cache-Control", "Gateway-Cache-Groups", "Gateway-Cache-Epoch"
 SHARED, PERSONAL = "shared", "personal"  # The values of CONTROL.
 ResponseT = TypeVar("ResponseT", bound=HttpResponseBase)
+
+
+class CacheControlMiddleware:
+    """Gives the default Cache-Control to every response whose view has set none. It must precede all that can respond."""
+
+    def __init__(self, get_response: Callable[[HttpRequest], HttpResponseBase]) -> None:
+        self._get_response = get_response
+
+    def __call__(self, request: HttpRequest) -> HttpResponseBase:
+        response = self._get_response(request)
+        response.setdefault("Cache-Control", DEFAULT_CACHE_CONTROL)
+        return response
 
 
 def cacheable(response: ResponseT, *groups: str, is_personal: bool, epoch: str | None = None) -> ResponseT:

@@ -10,6 +10,7 @@ from typing import Any
 
 from django.conf import settings
 
+from servicekit.rest.caching import DEFAULT_CACHE_CONTROL
 from servicekit.rest.cors import CorsMiddleware
 from servicekit.rest.problems import CONTENT_TYPE, as_json
 
@@ -63,7 +64,7 @@ def _respond_to_chunks(application: Application, environ: dict[str, Any], start_
 
 def _refuse(environ: dict[str, Any], start_response: Any, status: str, code: str, title: str) -> list[bytes]:
     body = json.dumps(as_json(int(status[:3]), code, title)).encode()
-    headers = [("Content-Type", CONTENT_TYPE), ("Content-Length", str(len(body)))]
+    headers = [("Content-Type", CONTENT_TYPE), ("Content-Length", str(len(body))), ("Cache-Control", DEFAULT_CACHE_CONTROL)]
     if origin := environ.get("HTTP_ORIGIN"):
         headers += CorsMiddleware.headers_for(environ["REQUEST_METHOD"], environ["PATH_INFO"], origin)
     start_response(status, headers)

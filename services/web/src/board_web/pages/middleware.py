@@ -1,4 +1,4 @@
-"""Middleware for the HTML pages: compression, security and cache headers, and error pages for failures of other services."""
+"""Middleware for the HTML pages: compression, security headers, and error pages for failures of other services."""
 
 import copy
 import gzip
@@ -85,8 +85,6 @@ class PagesMiddleware:
         response = errors.no_form(request) if has_body and request.content_type not in FORMS else self._get_response(request)
         if not _is_debug_page(response):  # It has inline styles and scripts.
             response["Content-Security-Policy"] = POLICY
-        # Browsers must revalidate a cached page, which costs only a 304 if it is unchanged.
-        response.headers.setdefault("Cache-Control", "private, no-cache")
         return response
 
     def process_exception(self, request: HttpRequest, exception: Exception) -> HttpResponse | None:

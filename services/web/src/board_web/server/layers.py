@@ -57,6 +57,7 @@ class Layers:
             RefuseProxies(inner) if settings.DEBUG else inner,
             root=None if settings.DEBUG else settings.STATIC_ROOT,
             prefix=settings.STATIC_URL,
+            max_age=0,  # Under any other name, a file changes with an upgrade.
             immutable_file_test=HASHED_NAME,
         )
         # Only trusted proxies may set X-Forwarded-For, or a client could forge addresses to evade the log-in limits.

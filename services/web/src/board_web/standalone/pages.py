@@ -34,7 +34,6 @@ class ConsoleMiddleware:
         request.user = AnonymousUser()
         response = self._get_response(request)
         response["Content-Security-Policy"] = POLICY
-        response.headers.setdefault("Cache-Control", "private, no-cache")
         return response
 
     def process_exception(self, request: HttpRequest, exception: Exception) -> HttpResponse | None:

@@ -11,6 +11,7 @@ SERVER_HOOKS = []
 # Another site can point its own name at this machine (DNS rebinding), so no other name is served.
 ALLOWED_HOSTS = ["127.0.0.1", "localhost", "[::1]"]
 MIDDLEWARE = [
+    "servicekit.rest.caching.CacheControlMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.locale.LocaleMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",

@@ -73,12 +73,9 @@ class ReadingMiddleware:
     def __call__(self, request: HttpRequest) -> HttpResponse:
         token = reader.current.set(reader.Reader(lambda: reader_of(request)))
         try:
-            response = self._get_response(request)
+            return self._get_response(request)
         finally:
             reader.current.reset(token)
-        # No shared cache may store a response, since even a public post can be made private. Browsers revalidate theirs.
-        response.headers.setdefault("Cache-Control", "private, no-cache")
-        return response
 
     def process_view(self, request: HttpRequest, view: Callable[..., Any], *arguments: Any) -> HttpResponse | None:
         rule = rule_of(view)

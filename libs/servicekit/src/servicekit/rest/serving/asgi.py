@@ -7,12 +7,15 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
+from servicekit.rest.caching import DEFAULT_CACHE_CONTROL
+
 Scope = dict[str, Any]
 Message = Mapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 WITHOUT_BODY = (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED)
+CACHE_CONTROL_HEADER = (b"cache-control", DEFAULT_CACHE_CONTROL.encode())
 WSGI_VARIABLES = {"wsgi.version": (1, 0), "wsgi.multithread": True, "wsgi.multiprocess": True, "wsgi.run_once": False}
 
 
@@ -23,9 +26,12 @@ def response_start(status: int, headers: list[tuple[str, str]], body_bytes: int 
     """
     # Django puts a space before each cookie, for which h11 would refuse the response.
     encoded = [(name.lower().encode("latin-1"), value.strip(" \t").encode("latin-1")) for name, value in headers]
+    names = {name for name, _ in encoded}
+    if b"cache-control" not in names:  # Refusals and forwarded responses have not passed this process's middleware.
+        encoded.append(CACHE_CONTROL_HEADER)
     if status in WITHOUT_BODY:
         encoded = [(name, value) for name, value in encoded if name != b"content-length"]
-    elif body_bytes is not None and b"content-length" not in dict(encoded):
+    elif body_bytes is not None and b"content-length" not in names:
         encoded.append((b"content-length", b"%d" % body_bytes))
     return {"type": "http.response.start", "status": status, "headers": encoded}
 

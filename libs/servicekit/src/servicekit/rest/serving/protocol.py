@@ -14,7 +14,7 @@ from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol, RequestResponseCycle
 
 from servicekit.rest.problems import RETRY_AFTER_SECONDS
-from servicekit.rest.serving.asgi import Application, Message, Receive, Scope, Send
+from servicekit.rest.serving.asgi import CACHE_CONTROL_HEADER, Application, Message, Receive, Scope, Send
 from servicekit.rest.serving.coalescing import CoalescingWriter
 from servicekit.telemetry.middleware import count_request
 
@@ -111,8 +111,9 @@ class BoundedHeadProtocol(HttpToolsProtocol):
         self.headers, self._overhead_bytes = [], 0
         if is_refused:
             count_request(self.scope["method"], 503)
-            # Uvicorn answers with 503, but does not say when to come back.
-            self.cycle.default_headers = [*self.cycle.default_headers, (b"retry-after", b"%d" % RETRY_AFTER_SECONDS)]
+            # Uvicorn answers with 503, but neither says when to come back nor forbids caching.
+            retry_after = (b"retry-after", b"%d" % RETRY_AFTER_SECONDS)
+            self.cycle.default_headers = [*self.cycle.default_headers, retry_after, CACHE_CONTROL_HEADER]
 
     def on_body(self, body: bytes) -> None:
         # An event stream discards a body without end, whereas a refused upload does so up to a limit of its own.
@@ -176,7 +177,7 @@ class BoundedHeadProtocol(HttpToolsProtocol):
         if not (is_in_body and self.cycle.response_started):
             # Until the parser has reached the URL, its method is still that of the previous request.
             body = b"" if self.url and self.parser.get_method() == b"HEAD" else text.encode()
-            headers = [*self.server_state.default_headers, (b"connection", b"close")]
+            headers = [*self.server_state.default_headers, (b"connection", b"close"), CACHE_CONTROL_HEADER]
             if body:
                 headers += [(b"content-type", b"text/plain; charset=utf-8"), (b"content-length", b"%d" % len(body))]
             self.transport.write(_encode_head(STATUS_LINE[status].rstrip(), headers) + body)
