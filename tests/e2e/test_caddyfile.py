@@ -38,10 +38,10 @@ def cached_reads(post_id: str) -> list[str]:
     return [f"/v1/articles/{post_id}", f"/v1/comments?article_id={post_id}", "/v1/popular", f"/read-view/v1/articles/{post_id}"]
 
 
-def wait_for_hits(proxy: Caddy, paths: list[str]) -> None:
+def wait_for_hits(proxy: Caddy, paths: list[str], headers: dict[str, str] | None = None) -> None:
     def is_hit_when_repeated(path: str) -> bool:
-        proxy.ask("GET", path)
-        return proxy.ask("GET", path).headers["Cache-Status"] == HIT
+        proxy.ask("GET", path, headers=headers)
+        return proxy.ask("GET", path, headers=headers).headers["Cache-Status"] == HIT
 
     for path in paths:
         wait_until(lambda path=path: is_hit_when_repeated(path), f"a hit for {path}")
@@ -55,6 +55,12 @@ def test_reads_come_from_the_cache_unless_they_ask_to_bypass_it(proxy: Caddy, ow
             direct = proxy.ask("GET", path, headers=NO_CACHE)
             assert (direct.status, direct.headers["Cache-Status"]) == (200, None), path
             assert [name for name in direct.headers if name.lower().startswith("gateway-")] == [], path
+
+
+def test_reads_come_from_the_cache_behind_further_proxies(proxy: Caddy, own_board: EmbeddedBoard) -> None:
+    with proxy.before(own_board.layout.port_base):
+        # Newer versions of Caddy add a third line.
+        wait_for_hits(proxy, cached_reads(write_post(proxy, own_board)), {"Via": "1.1 cdn", "via": "1.1 balancer"})
 
 
 def test_writes_and_uncached_reads_work_while_web_is_down(proxy: Caddy, own_board: EmbeddedBoard) -> None:

@@ -23,13 +23,16 @@ pytestmark = [
     pytest.mark.timeout(600),
 ]
 HOST, PROXY = "board.example.org", "127.0.0.1"
-# Two visits, each with the address that connects and its X-Forwarded-For, and how many viewers they are.
+# Two visits, each with the address that connects and its X-Forwarded-For, and how many viewers they are. After a line
+# break, the header is repeated.
 PAIRS = {
     (("127.0.0.2", None), ("127.0.0.2", None)): 1,
     (("127.0.0.2", None), ("127.0.0.3", None)): 2,
     (("127.0.0.2", "192.0.2.1"), ("127.0.0.2", "192.0.2.2")): 1,  # Only a trusted proxy can name another address.
     ((PROXY, "192.0.2.1"), (PROXY, "192.0.2.2")): 2,
     ((PROXY, "192.0.2.1"), (PROXY, "192.0.2.2, 192.0.2.1")): 1,  # The guest has claimed the first address.
+    ((PROXY, "192.0.2.1"), (PROXY, "192.0.2.2\n192.0.2.1")): 1,
+    ((PROXY, "192.0.2.1"), (PROXY, f"192.0.2.1\n{PROXY}")): 1,  # The request has passed two trusted proxies.
     ((PROXY, "192.0.2.1"), (PROXY, "::ffff:192.0.2.1")): 1,
     ((PROXY, "2001:db8:0:2::1"), (PROXY, "2001:db8:0:2:8000::1")): 1,  # These differ in the 65th bit.
     ((PROXY, "2001:db8:0:2::1"), (PROXY, "2001:db8:0:3::1")): 2,  # These differ in the 64th bit.
@@ -74,7 +77,8 @@ def test_each_network_is_one_viewer(public_board: EmbeddedBoard, visit: Callable
     pairs = {public_board.post()["id"]: pair for pair in PAIRS}  # By the post that they open.
     for post_id, pair in pairs.items():
         for source, forwarded_for in pair:
-            visit(public_board, post_id, source, {"X-Forwarded-For": forwarded_for} if forwarded_for else {})
+            lines = (forwarded_for or "").splitlines()
+            visit(public_board, post_id, source, dict(zip(("X-Forwarded-For", "x-forwarded-for"), lines, strict=False)))
 
     def ranked(field: str) -> dict[tuple, int]:
         items = public_board.made("popular", "GET", "popular", period="24h", limit=50)["items"]

@@ -241,7 +241,8 @@ def test_a_token_that_the_service_may_refuse_gets_no_hit(play, monkeypatch):
         [("cache-control", "no-cache")],
         [("pragma", "no-cache")],
         [("connection", "keep-alive, authorization")],
-        [("accept", "a"), ("accept", "b")],
+        *([(name, "a"), (name, "")] for name in ("accept", "accept-encoding", "accept-language", "prefer", "host")),
+        *([(name, "a"), (name, "")] for name in ("cookie", "connection", "if-none-match")),
         [("if-none-match", "*")],
         [("if-modified-since", "Mon, 04 Jan 2027 21:17:06 GMT")],
         [("range", "bytes=0-0")],
@@ -262,6 +263,24 @@ def test_an_unusual_request_neither_gets_nor_makes_an_entry(play, settings, head
         await service.warm()
         assert not (await service.get(*headers)).is_hit
         assert not (await service.get(method="HEAD")).is_hit
+
+    play(scenario)
+
+
+def test_two_tokens_bypass_the_cache(play):
+    async def scenario(service):
+        await service.get(token(1), token(2))
+        assert len(store) == 0
+
+    play(scenario)
+
+
+@pytest.mark.parametrize("name", ["via", "x-forwarded-for", "forwarded", "cdn-loop"])
+def test_a_repeated_header_that_the_cache_does_not_read_leaves_it_on(play, name):
+    async def scenario(service):
+        headers = [(name, "192.0.2.1"), (name, "192.0.2.2")]
+        await service.get(*headers)
+        assert (await service.get(*headers)).is_hit
 
     play(scenario)
 

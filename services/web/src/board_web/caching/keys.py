@@ -33,6 +33,8 @@ _BYPASSING_HEADERS = frozenset(
         service_key.HEADER.lower().encode(),
     }
 )
+# The cache reads only the last line of these headers, whereas a view gets all lines. Proxies often repeat others, such as Via.
+_READ_HEADERS = VARY_ALLOWED | {b"connection", IF_NONE_MATCH}
 # The gateway drops the headers that Connection names, so a service would answer another request than the key describes.
 _PLAIN_CONNECTIONS = (b"", b"keep-alive", b"close")
 
@@ -71,8 +73,10 @@ def keys_of(scope: Scope, headers: dict[bytes, bytes]) -> Keys | None:
 
 
 def _is_plain_get(scope: Scope, headers: dict[bytes, bytes]) -> bool:
-    has_repeated_header = len(headers) != len(scope["headers"])
-    if scope["method"] != "GET" or has_repeated_header or not _BYPASSING_HEADERS.isdisjoint(headers):
+    if scope["method"] != "GET" or not _BYPASSING_HEADERS.isdisjoint(headers):
+        return False
+    read_names = [name for name, _ in scope["headers"] if name in _READ_HEADERS]
+    if len(set(read_names)) < len(read_names):
         return False
     return headers.get(b"connection", b"").lower() in _PLAIN_CONNECTIONS and b"*" not in headers.get(IF_NONE_MATCH, b"")
 
