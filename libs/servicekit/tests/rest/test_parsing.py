@@ -1,6 +1,7 @@
 """Tests the strict JSON parser for request bodies: its encodings, and the rejection of duplicate names. Also tests `body_of`."""
 
 import io
+import json
 import random
 from types import SimpleNamespace
 from typing import Any
@@ -9,7 +10,7 @@ import pytest
 from rest_framework.exceptions import ParseError, ValidationError
 from rest_framework.fields import CharField
 from rest_framework.serializers import Serializer
-from servicekit.rest.parsing import StrictJsonParser, _without_duplicates, body_of
+from servicekit.rest.parsing import VALUES_MAX, StrictJsonParser, _without_duplicates, body_of
 from servicekit.rest.problems import BadInput
 
 
@@ -34,6 +35,24 @@ def test_duplicate_name_is_rejected_and_named(body: bytes) -> None:
     with pytest.raises(BadInput) as caught:
         parse(body)
     assert caught.value.field == "a"
+
+
+@pytest.mark.parametrize("item", [0, None, "", "\\", '\\"],[', [], {}])
+def test_the_number_of_values_is_limited_and_the_error_names_the_field(item: Any) -> None:
+    body = {"a": "b", "items": [item] * (VALUES_MAX - 5)}  # The object, two names and two values are five.
+    assert parse(json.dumps(body).encode()) == body
+    body["items"].append(item)
+    with pytest.raises(BadInput) as caught:
+        parse(json.dumps(body).encode())
+    assert (caught.value.field, caught.value.code) == ("items", "max_length")
+
+
+def test_names_count_as_values_and_the_content_of_a_text_does_not() -> None:
+    body = {"content": '["a": {1}], \\' * VALUES_MAX}
+    assert parse(json.dumps(body).encode()) == body
+    with pytest.raises(BadInput) as caught:
+        parse(json.dumps(dict.fromkeys(range(VALUES_MAX // 2))).encode())
+    assert caught.value.field == "body"
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])

@@ -74,6 +74,17 @@ def test_bad_input_names_its_fields(client: Client, body: Any, fields: list[str]
     assert all(error["problem"] and error["code"] for error in found["errors"])
 
 
+def test_a_response_lists_twenty_errors_at_most(client: Client) -> None:
+    found = problem(post(client, GOOD | {"parts": [{}] * 500}), 400)
+    assert [error["field"] for error in found["errors"]] == [f"parts.{number}.name" for number in range(20)]
+
+
+@pytest.mark.parametrize("path", ["/livez", "/v1/things", "/v1/things?fail=defect", "/v1/no-such-route"])
+def test_no_shared_cache_may_keep_a_response(client: Client, path: str) -> None:
+    assert client.get(path)["Cache-Control"] == "private, no-cache"
+    assert client.get(path, headers={"Host": "not.allowed.example"})["Cache-Control"] == "private, no-cache"
+
+
 def test_each_invalid_field_has_an_error_code(client: Client) -> None:
     found = problem(post(client, {"id": "x", "name": "a" * 11, "parts": [{}, {"name": ""}]}), 400)
     assert {error["field"]: error["code"] for error in found["errors"]} == {

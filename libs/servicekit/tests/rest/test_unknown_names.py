@@ -26,7 +26,7 @@ class Option(serializers.Serializer):
 class Body(NewTextInput):
     parent_id = serializers.CharField(required=False)
     first = Option(required=False)
-    options = Option(many=True, required=False)
+    options = Option(many=True, required=False, max_length=2)
     free = serializers.DictField(required=False)
 
 
@@ -65,6 +65,11 @@ def test_unknown_names_are_accepted_and_named() -> None:
     assert response.status_code == 201
     assert response[HEADER] == "size, extra, first.lable, options.1.x"
     assert "Prefer" in response["Vary"]
+
+
+def test_the_items_of_a_list_past_its_limit_are_not_examined() -> None:
+    response = Client(headers=STRICT).post("/v1/write", {"options": [{"x": 1}] * 3}, JSON)
+    assert [(error["field"], error["code"]) for error in response.json()["errors"]] == [("options", "max_length")]
 
 
 def test_strict_handling_suggests_names_and_writes_nothing() -> None:

@@ -4,11 +4,11 @@ from typing import Any
 
 from django.conf import settings
 
-from servicekit.rest.problems import CONTENT_TYPE
+from servicekit.rest.problems import CONTENT_TYPE, ERRORS_MAX
 
 PROBLEM: dict[str, Any] = {
     "type": "object",
-    "description": "RFC 9457. `code` is for programs; `errors` names the invalid fields of a request.",
+    "description": f"RFC 9457. `code` is for programs; `errors` names up to {ERRORS_MAX} invalid fields of a request.",
     "properties": {
         "type": {"type": "string"},
         "title": {"type": "string"},

@@ -2,6 +2,7 @@
 
 import codecs
 import json
+import re
 from collections import Counter
 from collections.abc import Mapping
 from functools import cache, lru_cache
@@ -20,6 +21,17 @@ from servicekit.rest.problems import BadInput
 CACHE_SIZE, CACHED_LENGTH_MAX = 512, 200
 # Parsing an integer takes quadratic time. Python has the same limit, but it can be switched off.
 DIGITS_MAX = 4300
+# Parsed, a body of nothing but short values takes up to fifty times its size. An object's names count as values here.
+VALUES_MAX = 20_000
+_TOKEN = re.compile(
+    r"""  (?P<name> "[^"]*+" ) \s*+ :
+        | "[^"]*+"?
+        | (?P<open> [\[{] )
+        | (?P<close> [\]}] )
+        | [^\s"\[\]{},]++  # A number, true, false or null.
+    """,
+    re.VERBOSE,
+)
 
 
 def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
@@ -69,9 +81,32 @@ class StrictJsonParser(JSONParser):
         try:
             body = stream.read()
             text = body.decode("utf-16" if body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+            _check_number_of_values(text)
             return json.loads(text, object_pairs_hook=_without_duplicates, parse_constant=_reject_constant, parse_int=_integer)
         except ValueError as error:
             raise ParseError(f"not valid JSON in UTF-8: {error}") from error
+
+
+def _check_number_of_values(text: str) -> None:
+    """Raise BadInput, with the field in which the limit is passed, before the parser builds more than VALUES_MAX values."""
+    if len(text) <= VALUES_MAX:
+        return
+    without_escapes = text.replace("\\\\", "").replace('\\"', "")  # Now every quotation mark begins or ends a string.
+    field, depth, count = "body", 0, 0
+    for token in _TOKEN.finditer(without_escapes):
+        if token["close"]:
+            depth -= 1
+        else:
+            count += 1
+        if token["open"]:
+            depth += 1
+        if depth <= 0:  # The parser stops here too.
+            return
+        if token["name"] and depth == 1:
+            field = _printable(token["name"].strip('"'))
+        if count > VALUES_MAX:
+            problem = f"too many items; a body may have {VALUES_MAX} names and values in all"
+            raise BadInput(field if depth > 1 else "body", problem, "max_length")
 
 
 def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

@@ -5,6 +5,7 @@ Titles and problems are English sentences for people who read logs; programs and
 
 import logging
 import math
+from itertools import islice
 from typing import Any
 
 from django.conf import settings
@@ -22,6 +23,7 @@ CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 1
 OVERLOADED = "the server is overloaded and has not handled the request, please try again"
 IDEMPOTENCY_HEADER = "Idempotency-Key"
+ERRORS_MAX = 20  # A response lists this many invalid fields at most.
 TEXT_MAX = 500  # The length limit of a message, which may quote the request.
 
 
@@ -135,7 +137,7 @@ def _from_framework(error: exceptions.APIException) -> Response:
 def _input_errors(error: Exception) -> list[dict[str, str]] | None:
     """Return the invalid fields with their problems, or None if the error is not about the input."""
     if isinstance(error, exceptions.ValidationError):
-        return list(_errors("", error.detail))
+        return list(islice(_errors("", error.detail), ERRORS_MAX))
     if isinstance(error, BadInput):
         return [{"field": error.field, "problem": error.problem, "code": error.code}]
     if isinstance(error, exceptions.ParseError):

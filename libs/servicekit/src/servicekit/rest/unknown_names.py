@@ -146,11 +146,13 @@ def _in_query(request: HttpRequest, operation: known_names.Operation) -> Iterato
 
 
 def _in_value(value: Any, field: Any, prefix: str = "") -> Iterator[Unknown]:
-    """Compare a JSON value with the serializer or field that reads it. A value of the wrong type is left to validation."""
+    """Compare a JSON value with the serializer or field that reads it. A wrong type or length is left to validation."""
     if isinstance(field, Serializer):
         if isinstance(value, dict):
             yield from _in_object(value, field, prefix)
     elif hasattr(field, "child") and isinstance(value, list | dict):  # A list, or a dictionary with free keys.
+        if len(value) > (getattr(field, "max_length", None) or len(value)):
+            return
         items = value.items() if isinstance(value, dict) else enumerate(value)
         for key, item in items:
             if item and isinstance(item, list | dict):
