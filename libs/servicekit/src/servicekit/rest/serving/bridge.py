@@ -5,11 +5,12 @@ a streamed response may read from that thread's database connection.
 """
 
 import asyncio
+import gc
 import json
 import logging
 import time
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager, suppress
 from http import HTTPStatus
 from tempfile import SpooledTemporaryFile
 from typing import IO, Any, TypeVar
@@ -28,6 +29,10 @@ _T = TypeVar("_T")
 log = logging.getLogger(__name__)
 CLIENT_SECONDS = 120.0  # How long a client may take to send its body.
 MEMORY_BYTES_MAX = 512 << 10  # A larger body waits in a temporary file.
+# Handling a body can take thirty times its size in memory. So only a few large ones are in the threads at a time.
+LARGE_BODY_BYTES, LARGE_BODIES_MAX = 64 << 10, 4
+# A finished request is part of reference cycles. The garbage collector counts objects, not bytes, so it would keep many.
+BYTES_BETWEEN_COLLECTIONS = 8 << 20
 # These describe one connection, and not the message (RFC 9110, 7.6.1).
 HOP_BY_HOP = frozenset({"connection", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade"})
 # Anybody who reaches a service's port could forge these.
@@ -101,6 +106,8 @@ class WsgiBridge:
     def __init__(self, application: Application, *, threads: int, queue_seconds: float, body_bytes_max: int) -> None:
         self._application, self._queue_seconds, self._body_bytes_max = application, queue_seconds, body_bytes_max
         self._threads = ElasticThreads(threads, "request")
+        self._large_bodies = asyncio.Semaphore(LARGE_BODIES_MAX)
+        self._uncollected_bytes = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         environ = environ_of(scope, b"")
@@ -145,7 +152,8 @@ class WsgiBridge:
 
     async def _respond_before(self, deadline: float, environ: dict[str, Any], send: Send, receive: Receive | None) -> _Response:
         response = _Response(environ["REQUEST_METHOD"], receive, send, sets_date=self._sets_date)
-        content = await self.in_thread(self._run, environ, response, deadline)
+        async with self._turn_for(int(environ["CONTENT_LENGTH"])):
+            content = await self.in_thread(self._run, environ, response, deadline)
         if content is None or isinstance(content, bytes):
             await response.finish(content)
             return response
@@ -157,6 +165,19 @@ class WsgiBridge:
         finally:
             await self.in_thread(_close, content)
         return response
+
+    @asynccontextmanager
+    async def _turn_for(self, body_bytes: int) -> AsyncIterator[None]:
+        """Make a request with a large body wait for its turn, without a thread, and free what earlier ones have left."""
+        if body_bytes < LARGE_BODY_BYTES:
+            yield
+            return
+        async with self._large_bodies:
+            self._uncollected_bytes += body_bytes
+            if self._uncollected_bytes > BYTES_BETWEEN_COLLECTIONS:
+                self._uncollected_bytes = 0
+                gc.collect()
+            yield
 
     def _run(self, environ: dict[str, Any], response: _Response, deadline: float) -> bytes | Iterable[bytes] | None:
         """Call the application. Return its body if that is in memory, or an unread download. Stream any other body."""
