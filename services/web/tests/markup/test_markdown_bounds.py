@@ -11,6 +11,7 @@ from html import unescape
 from typing import Any
 
 import pytest
+from board_rules.text_limits import COMMENT_MAX
 from board_web.markup import markdown
 from board_web.memoize import memoized
 from repeats import soak_after
@@ -169,3 +170,8 @@ def test_memoized_cache_stays_within_its_byte_limit() -> None:
     held_bytes, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert held_bytes < 150_000 and len(calls) == 100
+
+
+def test_long_texts_are_parsed_one_at_a_time_and_comments_do_not_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(markdown, "_formatted", lambda text, top_heading: "alone" if markdown._long_text_lock.locked() else "any")
+    assert [render("a" * length) for length in (COMMENT_MAX, COMMENT_MAX + 1)] == ["any", "alone"]

@@ -358,6 +358,12 @@ def test_formulas_escapes_and_formatted_empty_rows(monkeypatch: pytest.MonkeyPat
             spreadsheets.read(bad)
 
 
+def test_a_workbook_of_countless_tiny_elements_is_refused_unparsed() -> None:
+    wide_row = b"<row>" + b"<c/>" * 500_000 + b"</row></sheetData>"
+    with translation.override("en"), pytest.raises(ValidationError, match="Unpacked"):
+        spreadsheets.read(edited(workbook(now=[["Name"], ["Ann"]]), b"</sheetData>", wide_row))
+
+
 def test_a_proposed_account_name_is_valid_or_empty() -> None:
     for listed, proposed in (
         ("Hill, Bob", "Bob Hill"),

@@ -4,11 +4,14 @@ Time and output size are linear in the length of the text. A text that would cos
 """
 
 import re
+import threading
 from collections.abc import Callable
+from contextlib import nullcontext
 from html import escape
 
 import nh3
 from board_rules import excerpts, masks
+from board_rules.text_limits import COMMENT_MAX
 from django.utils.safestring import SafeString, mark_safe
 
 from board_web import deployment
@@ -36,6 +39,8 @@ UNFORMATTED = '<p class="plain-text" dir="auto">'
 # Matches a truncated `![alt](/pictures/…` at the end of a text, as in excerpts that release 0.12 or earlier has stored.
 _CUT_PICTURE = re.compile(r"!\[((?:[^][\\]|\\.)*+)\]\(/p[\w/.-]*$")
 _parser = parser.make()
+# The tokens of one long text can take 50 MB. Threads would not parse two texts any faster together than in turn.
+_long_text_lock = threading.Lock()
 _cleaner = nh3.Cleaner(tags=TAGS, attributes=ATTRIBUTES, url_schemes=SCHEMES, link_rel="nofollow noopener ugc")
 
 
@@ -44,7 +49,8 @@ def render(text: str, *, top_heading: int = 2) -> SafeString:
     """Return safe HTML, in which the highest headings have the level `top_heading`."""
     text = direction.CONTROLS.sub("", _LINE_END.sub("\n", text.removeprefix("\N{BYTE ORDER MARK}")))  # Drops bidi controls.
     try:
-        return mark_safe(_formatted(text, top_heading))  # noqa: S308 - cleaned by nh3
+        with _long_text_lock if len(text) > COMMENT_MAX else nullcontext():
+            return mark_safe(_formatted(text, top_heading))  # noqa: S308 - cleaned by nh3
     except TooExpensive:
         return mark_safe(f"{UNFORMATTED}{escape(text, quote=False)}</p>")  # noqa: S308 - escaped
 

@@ -24,6 +24,8 @@ from board_web.staff.lists.cells import NO_RESULT, FormattedRow
 
 UNPACKED_BYTES_MAX = 32 << 20
 PARSED_BYTES_MAX = 5 << 20  # What is left without the empty cells. Parsed XML takes many times its size in memory.
+# Spreadsheet programs write fewer XML elements than this into PARSED_BYTES_MAX. Each becomes an object, however short it is.
+ELEMENTS_MAX = 400_000
 TOO_LARGE = _(
     "Unpacked, a workbook may have at most 5 MB, or 32 MB with its formatted empty cells. "
     "Copy only the list into a new workbook, or save it as CSV UTF-8."
@@ -56,6 +58,7 @@ def read(content: bytes, columns_max: int) -> dict[str, Iterator[tuple[int, list
 def _unpacked(content: bytes) -> io.BytesIO:
     """Return an uncompressed copy of bounded size, so that no zip bomb reaches openpyxl."""
     copy = io.BytesIO()
+    elements = 0
     with ZipFile(io.BytesIO(content)) as packed, ZipFile(copy, "w") as unpacked:
         parts = {part.filename: part for part in packed.infolist() if part.filename.endswith((".xml", ".rels"))}
         if sum(part.file_size for part in parts.values()) > UNPACKED_BYTES_MAX:
@@ -66,7 +69,8 @@ def _unpacked(content: bytes) -> io.BytesIO:
                 raise BadZipFile("unsupported compression")
             with packed.open(part) as source:
                 xml = _EMPTY_CELL.sub(b"", source.read(part.file_size))
-            if copy.tell() + len(xml) > PARSED_BYTES_MAX:
+            elements += xml.count(b"<") - xml.count(b"</")
+            if copy.tell() + len(xml) > PARSED_BYTES_MAX or elements > ELEMENTS_MAX:
                 raise ValidationError(TOO_LARGE)
             if _STRICT_NAMESPACE in xml:  # openpyxl does not support this format.
                 raise ValidationError(NO_SHEETS)
