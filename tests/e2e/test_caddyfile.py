@@ -63,6 +63,13 @@ def test_reads_come_from_the_cache_behind_further_proxies(proxy: Caddy, own_boar
         wait_for_hits(proxy, cached_reads(write_post(proxy, own_board)), {"Via": "1.1 cdn", "via": "1.1 balancer"})
 
 
+def test_no_cache_may_keep_caddys_own_response(proxy: Caddy, own_board: EmbeddedBoard) -> None:
+    with proxy.before(own_board.layout.port_base):
+        for path in ("/article/v1/outbox", "/v1/boards"):
+            assert proxy.ask("GET", path).headers.get_all("Cache-Control") == ["private, no-cache"], path
+        assert "immutable" in proxy.ask("GET", "/api/swagger-ui/swagger-ui.css").headers["Cache-Control"]
+
+
 def test_writes_and_uncached_reads_work_while_web_is_down(proxy: Caddy, own_board: EmbeddedBoard) -> None:
     own_board.person(AUTHOR)  # Only web can sign somebody up.
     with proxy.before(own_board.layout.port_base):
