@@ -11,6 +11,7 @@ from wsgiref.validate import validator
 import pytest
 from board_web.request_threads import RequestThreads
 from django.http import FileResponse
+from servicekit.rest.serving.asgi import CACHE_CONTROL_HEADER
 from servicekit.rest.serving.bridge import WsgiBridge
 
 SCOPE = {
@@ -76,7 +77,7 @@ def test_header_cannot_impersonate_another_in_the_environ(name: bytes) -> None:
 
 def test_response_is_sent_in_one_message_and_closed() -> None:
     _, sent, answer = request([])
-    headers = [(b"set-cookie", b"a=1"), (b"set-cookie", b"b=2"), (b"content-length", b"4")]
+    headers = [(b"set-cookie", b"a=1"), (b"set-cookie", b"b=2"), CACHE_CONTROL_HEADER, (b"content-length", b"4")]
     assert (sent[0]["status"], sent[0]["headers"]) == (201, headers)
     assert sent[1] == {"type": "http.response.body", "body": b"done"} and answer.is_closed
 

@@ -124,7 +124,7 @@ def test_a_hit_repeats_the_response_without_the_directives_and_with_its_own_corr
         miss, hit = await service.get(), await service.get(("x-correlation-id", "second"))
         assert hit == Answer(200, miss.headers | {"x-correlation-id": "second", "cache-status": "board; hit"}, b"1")
         bypass = await service.get(("cache-control", "no-cache"))
-        assert not [name for answer in (miss, bypass) for name in answer.headers if "cache" in name]
+        assert not [name for answer in (miss, bypass) for name in answer.headers if name.startswith(("gateway-", "cache-status"))]
         assert layer.statistics.recent() == Counts(hits=1, misses=1)
 
     play(scenario)
