@@ -84,7 +84,8 @@ def test_a_withdrawn_post_is_gone_behind_the_cache(cache: str, own_board: Embedd
     files = [picture["url"], f"{picture['url']}/thumbnail", file["url"]]
 
     def shown(url: str) -> set[str]:
-        return {path for path in texts if secret in get(url + path).text} | {path for path in files if get(url + path).ok}
+        shown_texts = {path for path in texts if secret in get(url + path).text}
+        return shown_texts | {path for path in files if get(url + path).status_code == 200}
 
     wait_until(lambda: shown(board.urls["web"]) == {*texts, *files}, "the post on every route")
     assert shown(cache) == {*texts, *files}
