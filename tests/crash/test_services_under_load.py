@@ -101,8 +101,8 @@ def test_projections_are_rebuilt_when_valkey_is_flushed(board: EmbeddedBoard) ->
         client.flushall()
     assert_recovered(board)
     with valkey(board) as client:
-        # The console's history of offsets and the short-lived notes of likes are no projections, and cannot be made again.
-        others = (b"board_web:offsets:", b"article:like-version:")
+        # The console's history of offsets and the notes of likes and versions are no projections, and cannot be made again.
+        others = (b"board_web:offsets:", b"article:like-version:", b"servicekit:version-notes")
         keys = {key for key in client.scan_iter(b"*", count=1000) if not key.startswith(others)}
         client.flushall()
         # The same documents, indexes and positions are there again.

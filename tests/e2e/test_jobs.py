@@ -19,7 +19,6 @@ from expected_outages import expect_repairs
 from redis import Redis
 from repeats import soak_after
 from running_board import EmbeddedBoard
-from servicekit.runtime.valkey_names import SERVICE_KEY
 from waiting import wait_until
 
 README = Path(__file__).resolve().parents[2] / "services/read-view/README.md"
@@ -52,8 +51,8 @@ def test_corrupted_like_count_is_repaired_by_the_next_comparison_job(kind: str, 
         board.must("jobs")
         wait_until(lambda: like_counts() == (20, 20), "the counts of the origin")
         # Celery keeps nothing in Valkey: every key belongs to a service or to the outbox.
-        owners = {"changed", *(service.package for service in SERVICES.values())}
-        assert {key.split(":")[0] for key in valkey.keys("*") if key != SERVICE_KEY} <= owners
+        owners = {"changed", "servicekit", *(service.package for service in SERVICES.values())}
+        assert {key.split(":")[0] for key in valkey.keys("*")} <= owners
     status = board.must("status")
     assert "read-view and its origins: compared " in status
     assert "popular and its origins: compared " in status

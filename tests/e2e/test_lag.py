@@ -1,10 +1,13 @@
-"""Checks that removed texts leave every read model's responses while the events of their removal cannot arrive."""
+"""Checks that removed texts leave every route at once, and that no outage brings them back before their events have arrived."""
 
 import secrets
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 import requests
-from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
+from running_board import ANSWER_TIMEOUT_SECONDS, ORIGINS, EmbeddedBoard
 from waiting import wait_until
 
 pytestmark = pytest.mark.ci
@@ -14,26 +17,104 @@ CONSUMERS = ("read-view worker", "popular worker", "search worker", "notificatio
 AUTHOR, COMMENTER = 71, 72
 
 
-@pytest.mark.parametrize("workers", [RELAYS, pytest.param(CONSUMERS, marks=pytest.mark.soak)], ids=["relays", "consumers"])
-def test_removed_texts_are_not_served_while_workers_are_frozen(own_board: EmbeddedBoard, workers: tuple[str, ...]) -> None:
-    board, word = own_board, f"w{secrets.token_hex(6)}"
-    staff, author = ({"Authorization": f"Bearer {token}"} for token in (board.staff_token(), board.person(AUTHOR)[1]))
-    hidden, deleted, emptied, kept = posts = [board.post(title, by=AUTHOR)["id"] for title in (word, word, word, "kept")]
-    for post_id in posts:
-        body = {"article_id": post_id, "content": word if post_id == kept else "a comment"}
-        last_comment = board.made("comment", "POST", "comments", body, by=COMMENTER)
-    paths = {"/read-view/v1/articles", "/feed.atom", "/v1/home", "/v1/notifications", f"/v1/search?q={word.upper()}"}
-    paths |= {f"/read-view/v1/articles/{post_id}" for post_id in (hidden, deleted, emptied)}
+class Watch:
+    """Publishes a word in every way that can be withdrawn, and polls the routes that show it."""
 
-    def shows_word(path: str) -> bool:
-        response = requests.get(board.urls["web"] + path, headers=author, timeout=ANSWER_TIMEOUT_SECONDS)
-        return word in response.text
+    def __init__(self, board: EmbeddedBoard) -> None:
+        self.board, self.word = board, f"w{secrets.token_hex(6)}"
+        author_id, token = board.person(AUTHOR)
+        self._author = {"Authorization": f"Bearer {token}"}
+        self.kept = board.post("kept", by=AUTHOR)["id"]
+        self.posts = [board.post(self.word, by=AUTHOR)["id"] for _ in range(4)]
+        self.comments = [self._comment(self.kept, self.word) for _ in range(3)]
+        for post_id in self.posts:
+            board.made("web", "PUT", f"saved/{post_id}", by=AUTHOR)
+            board.like(post_id, COMMENTER)
+        hidden, _, emptied, _ = self.posts
+        self._comment(emptied, "a comment")
+        below_hidden = self._comment(hidden, self.word)
+        public = ["/", "/b/free", "/popular", "/feed.atom", "/popular.atom", "/v1/home", "/v1/popular", "/v1/lists/popular"]
+        public += ["/read-view/v1/articles", f"/read-view/v1/writers/{author_id}/articles", f"/v1/comments/{below_hidden}"]
+        public += [f"/v1/search?q={self.word.upper()}", f"/v1/lists/search?q={self.word.upper()}", f"/a/{self.kept}"]
+        public += [f"{route}/{key}" for key in self.posts for route in ("/a", "/v1/threads", "/read-view/v1/articles")]
+        # Guests get responses from the cache. The author may still read the hidden post, so asks only for lists.
+        self.routes = [(path, False) for path in public]
+        self.routes += [(path, True) for path in ("/v1/home", "/v1/saved", "/v1/notifications")]
 
-    wait_until(lambda: all(map(shows_word, paths)), "the word on every route")
-    with board.stopped(*workers):
+    def _comment(self, post_id: str, content: str) -> str:
+        return self.board.made("comment", "POST", "comments", {"article_id": post_id, "content": content}, by=COMMENTER)["id"]
+
+    def withdraw(self) -> None:
+        board, staff = self.board, {"Authorization": f"Bearer {self.board.staff_token()}"}
+        hidden, deleted, emptied, edited = self.posts
         assert board.ask("article", "PUT", f"articles/{hidden}/hidden", {"reason": "spam"}, headers=staff).ok
         board.made("article", "DELETE", f"articles/{deleted}", headers=staff)
         board.made("article", "DELETE", f"articles/{emptied}/text", by=AUTHOR)
-        board.made("comment", "DELETE", f"comments/{last_comment['id']}", by=COMMENTER)
-        wait_until(lambda: not any(map(shows_word, {*paths, "/", "/v1/popular"})), "the word to leave every route")
-        assert kept in [item["id"] for item in board.made("web", "GET", "home")["items"]]
+        board.made("article", "PATCH", f"articles/{edited}", {"title": "edited"}, by=AUTHOR)
+        hidden, deleted, edited = self.comments
+        assert board.ask("comment", "PUT", f"comments/{hidden}/hidden", {"reason": "spam"}, headers=staff).ok
+        board.made("comment", "DELETE", f"comments/{deleted}", by=COMMENTER)
+        board.made("comment", "PATCH", f"comments/{edited}", {"content": "edited"}, by=COMMENTER)
+
+    def get(self, path: str, is_author: bool = False) -> requests.Response:
+        headers = self._author if is_author else {}
+        return requests.get(self.board.urls["web"] + path, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS)
+
+    def showing(self) -> list[tuple[str, bool]]:
+        """Return the routes that show the word now."""
+        with ThreadPoolExecutor(4) as threads:
+            responses = threads.map(lambda route: self.get(*route), self.routes)
+            return [route for route, response in zip(self.routes, responses, strict=True) if self.word in response.text]
+
+    def stays_away_until(self, condition: Callable[[], object], what: str) -> None:
+        def is_over() -> bool:
+            has_happened = bool(condition())
+            assert self.showing() == []
+            return has_happened
+
+        wait_until(is_over, what)
+
+    def has_sent_everything(self) -> bool:
+        return not any(self.board.made(owner, "GET", "outbox")["unsent"] for owner in ORIGINS)
+
+    def lists_unconfirmed(self) -> bool:
+        response = self.get("/read-view/v1/articles")
+        return response.ok and response.json()["may_be_stale"] and self.kept in response.text
+
+
+@pytest.fixture
+def watch(own_board: EmbeddedBoard) -> Watch:
+    watch = Watch(own_board)
+    # Other tests' posts may fill the rankings.
+    expected = {(path, is_author) for path, is_author in watch.routes if "popular" not in path}
+    wait_until(lambda: expected <= set(watch.showing()), "the word on every route")
+    return watch
+
+
+def test_withdrawn_texts_stay_away_when_the_relays_return_before_the_consumers(watch: Watch) -> None:
+    with ExitStack() as consumers:
+        with watch.board.stopped(*RELAYS):
+            watch.withdraw()
+            watch.stays_away_until(lambda: watch.get("/v1/home").json()["behind_seconds"], "the relay's lag")
+            assert watch.kept in watch.get("/v1/home").text
+            consumers.enter_context(watch.board.stopped(*CONSUMERS))
+        watch.stays_away_until(watch.has_sent_everything, "the relays' backlog")
+    watch.stays_away_until(lambda: not watch.get("/v1/home").json()["behind_seconds"], "the consumers")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("workers", [RELAYS, CONSUMERS], ids=["relays", "consumers"])
+def test_withdrawn_texts_stay_away_while_their_owners_are_down(watch: Watch, workers: tuple[str, ...]) -> None:
+    board = watch.board
+    with board.stopped(*workers):
+        watch.withdraw()
+        assert watch.showing() == []
+        with board.stopped("article"):
+            watch.stays_away_until(watch.lists_unconfirmed, "the other posts without the article service")
+        with board.origins_stopped():
+            for name in ("read-view", "popular", "search", "notification"):
+                board.kill(name)  # Their successors know nothing of what these have confirmed.
+            assert watch.showing() == []
+            watch.stays_away_until(watch.lists_unconfirmed, "the other posts from a new process")
+    watch.stays_away_until(watch.has_sent_everything, "the relays' backlog")
+    board.wait_ready()

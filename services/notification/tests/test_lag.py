@@ -4,11 +4,14 @@ from typing import Any
 
 import pytest
 from board_events.topics import PARTITIONS, TOPICS
+from noted_versions import Notes, notes
 from notification.badge_updater import BadgeUpdater
 from notification.freshness import Freshness
+from private_reading import reading
 from servicekit.consuming.positions import Progress
 from servicekit.projections.reads import now_ms
 
+__all__ = ["notes", "reading"]
 MINJI, JUN = 1, 2
 AT_END = {(topic, number): Progress(7, 7, is_at_end=True) for topic in TOPICS for number in range(PARTITIONS)}
 
@@ -55,3 +58,23 @@ def test_without_the_owners_only_a_lagging_list_may_be_stale(board: Any, monkeyp
         body = board.call_api(MINJI, "get", "notifications")
         assert (body["may_be_stale"], body["items"][0]["title"]) == (is_stale, "제목")
         assert mail_waits(board, comment_id) == is_stale
+
+
+@pytest.mark.usefixtures("reading")
+def test_noted_texts_stay_away_without_the_owners(board: Any, notes: Notes, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("board_rules.reading.lag.is_relay_behind", lambda owner: False)
+    kept, edited, deleted, with_edited, with_deleted = posts = [board.post(MINJI) for _ in range(5)]
+    comment_ids = {post: board.comment(JUN, post) for post in posts}
+    report(AT_END)
+    notes.add("article.updated", edited, 99)
+    notes.add("article.deleted", deleted, 99)
+    notes.add("comment.updated", comment_ids[with_edited], 99)
+    notes.add("comment.deleted", comment_ids[with_deleted], 99)
+    lines = {line["article_id"]: (line["title"], line["excerpt"]) for line in board.lines(MINJI)}
+    assert lines == {kept: ("제목", "댓글"), edited: ("", "댓글"), with_edited: ("제목", "")}
+    assert board.call_api(MINJI, "get", f"mutes/{deleted}")["title"] == ""
+    assert [mail_waits(board, comment_ids[post]) for post in posts] == [False, True, True, True, True]
+
+    notes.has_gap = True
+    body = board.call_api(MINJI, "get", "notifications")
+    assert (body["delayed"], {(item["title"], item["excerpt"]) for item in body["items"]}) == (True, {(None, None)})

@@ -11,11 +11,14 @@ import yaml
 from board_rules import site_zone
 from django.test import Client
 from event_histories import History
+from noted_versions import Notes, notes
 from openapi_suite import served
 from popular import selectors
 from popular.urls import urlpatterns
+from private_reading import reading
 from servicekit.projections.projecting import configured_projection
 
+__all__ = ["notes", "reading"]
 WEIGHTS = {"like": 3, "comment": 2, "view": 1}
 
 
@@ -143,6 +146,27 @@ def test_valkey_outage_gets_a_503_with_retry_after(web: Client, settings) -> Non
     assert response.status_code == 503
     assert response["Content-Type"] == "application/problem+json"
     assert int(response["Retry-After"]) >= 1
+
+
+@pytest.mark.usefixtures("reading")
+def test_noted_articles_stay_away_with_and_without_their_owner(
+    web: Client, feed, store, owners, notes: Notes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("board_rules.reading.lag.is_relay_behind", lambda owner: False)
+    deleted, edited, _ = histories = [liked(number, "2026-03-03T12:00:00") for number in (103, 102, 101)]
+    for history in histories:
+        feed.deliver(*history.events)
+    owners.know(*histories)
+    store.mark_ends(configured_projection().partitions)
+    deleted.delete()
+    edited.update(title="-")
+    notes.add("article.deleted", 103, 2)
+    notes.add("article.updated", 102, 2)
+    assert [item["title"] for item in web.get("/v1/popular").json()["items"]] == ["-", "글 101"]
+    owners.is_down = True
+    assert [item["title"] for item in web.get("/v1/popular").json()["items"]] == ["글 101"]
+    notes.has_gap = True
+    assert web.get("/v1/popular").status_code == 503
 
 
 def test_openapi_document_has_every_path(web: Client) -> None:

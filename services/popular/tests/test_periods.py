@@ -27,7 +27,7 @@ def listed(monkeypatch: pytest.MonkeyPatch, set_clock):
 
     Without a period it reads seven days, and checks that the list of the articles' day is the same.
     """
-    monkeypatch.setattr(selectors, "is_behind", lambda *_: False)
+    monkeypatch.setattr(selectors, "is_behind", lambda *_, **__: False)
 
     def read(period: str | None = None, at: datetime = BEGIN + 3 * DAY) -> dict[str, tuple[int, int, int]]:
         set_clock(at)
@@ -104,7 +104,7 @@ def test_lagging_period_leaves_out_what_the_article_service_calls_emptied(feed, 
     history = post()
     feed.deliver(*history.events, history.like())
     history.update()
-    monkeypatch.setattr(selectors, "is_behind", lambda *_: True)
+    monkeypatch.setattr(selectors, "is_behind", lambda *_, **__: True)
     for is_emptied, expected in ((False, ["100"]), (True, [])):
         states = {100: {**article_state(history), "is_emptied": is_emptied}}
         monkeypatch.setattr(selectors, "current_articles", Mock(return_value=states))

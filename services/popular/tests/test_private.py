@@ -23,6 +23,7 @@ from board_rules.valkey_names import READING
 from django.test import Client, RequestFactory
 from django.urls import resolve
 from event_histories import BEGIN, History
+from noted_versions import notes
 from peers.valkey import replicate, valkey
 from popular import selectors
 from popular.ranking import Span
@@ -30,12 +31,13 @@ from private_reading import Reading, reading
 from reading_suite import Feed
 from redis import Redis
 from service_suite import bearer, client_of
+from servicekit.projections import configured_projection
 from servicekit.rest import revocations, service_key
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.valkey_names import SERVICE_KEY
 from tinykraft.testing.ports import free_ports
 
-__all__ = ["reading"]
+__all__ = ["notes", "reading"]
 # The statuses that a guest, a member and staff get. IN_DOUBT means that the policy is unknown.
 OPEN, MEMBERS_ONLY, IN_DOUBT = [200, 200, 200], [401, 200, 200], [503, 503, 200]
 
@@ -52,11 +54,13 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
 
 
 @pytest.mark.ci
-def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, feed: Feed) -> None:
+@pytest.mark.usefixtures("notes")
+def test_private_posts_are_replaced_by_the_next_readable_ones(reading: Reading, feed: Feed, store) -> None:
     posts = {number: "1" if number < 13 else "2" for number in range(1, 40)}
     for number, board_id in posts.items():
         post = History(str(number), board_id)
         feed.deliver(post.create(), post.like())
+    store.mark_ends(configured_projection().partitions)
     # All scores are equal, so higher ids rank first. Post 12 has moved to the private board, but its event has not arrived.
     reading.set(boards={1: EVERYBODY, 2: MEMBERS}, posts=posts | {12: "2"})
     found = selectors.best(Span(BEGIN, BEGIN + timedelta(days=1)), lease.scope(EVERYBODY)).items

@@ -7,6 +7,7 @@ from board_rules.reading import lag
 from django.test import Client
 from event_histories import History
 from fake_owners import FakeOwners
+from noted_versions import notes
 from private_reading import Reading, reading
 from read_view import caching, results
 from read_view import owners as owners_module
@@ -19,7 +20,7 @@ from servicekit.projections import reads
 from servicekit.rest.caching import CONTROL, EPOCH, GROUPS
 from servicekit.runtime.valkey_names import CHANGES_CHANNEL
 
-__all__ = ["reading"]
+__all__ = ["notes", "reading"]
 POST = "/v1/articles/100"
 LISTS = ("/v1/articles", "/v1/articles?board_id=1", "/v1/articles?ids=100", "/v1/writers/5/articles")
 
@@ -50,7 +51,7 @@ def fall_behind(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_lists_are_shared_and_change_with_the_whole_projection() -> None:
     for path in LISTS:
         assert directives(path) == directives(path, client_of(7)) == ("shared", False)
-        assert Client().get(path)[GROUPS] == "read_view"
+        assert Client().get(path)[GROUPS] == "read_view article:noted-versions"
 
 
 def test_lists_of_a_lagging_or_full_projection_are_not_cached(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -115,6 +116,7 @@ def test_post_of_an_older_releases_projection_has_no_epoch(client: Redis) -> Non
     assert directives(POST) == ("shared", False)
 
 
+@pytest.mark.usefixtures("notes")
 def test_epoch_changes_with_the_scope_and_the_eviction_and_reveals_neither(
     reading: Reading, client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -10,6 +10,7 @@ from board_rules.reading import lag
 from django.test import Client
 from event_histories import History, joined
 from fake_owners import FakeOwners
+from noted_versions import Notes, notes
 from private_reading import Reading, reading
 from read_view import results
 from servicekit.outbox.watermarks import Watermarks
@@ -17,7 +18,7 @@ from servicekit.projections import reads
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 
-__all__ = ["reading"]
+__all__ = ["notes", "reading"]
 KEPT, HIDDEN, DELETED, EMPTIED = IDS = ("101", "102", "103", "104")
 BY_IDS = f"articles?ids={','.join(IDS)}"
 LISTS = ("articles", "articles?board_id=1&sort=liked&view=short", "writers/5/articles", BY_IDS)
@@ -25,7 +26,7 @@ SetLag = Callable[[int, int | None], None]
 
 
 @pytest.fixture
-def set_lag(feed, store, owners: FakeOwners, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> SetLag:
+def set_lag(feed, store, owners: FakeOwners, reading: Reading, notes: Notes, monkeypatch: pytest.MonkeyPatch) -> SetLag:
     """Remove three posts without delivering the events. Return a function that sets the consumer's and the relay's lag."""
     monkeypatch.setattr(lag, "_watermarks", Watermarks())
     feed.deliver(joined("5", "민지"))
@@ -78,6 +79,50 @@ def test_reading_goes_on_without_the_owner_and_says_so(set_lag: SetLag, owners: 
     assert len(get("articles")["items"]) == len(IDS)
     owners.is_down = False
     assert get("articles")["may_be_stale"] is False
+
+
+def note_the_removals(notes: Notes) -> None:
+    for event_type, article_id in (("article.hidden", HIDDEN), ("article.deleted", DELETED), ("article.updated", EMPTIED)):
+        notes.add(event_type, article_id, 2)
+    notes.add("article.updated", KEPT, 1)  # The projection has this version.
+
+
+def statuses() -> list[int]:
+    return [Client().get(f"/v1/articles/{article_id}").status_code for article_id in IDS]
+
+
+def test_noted_removals_are_confirmed_although_nothing_seems_to_lag(set_lag: SetLag, notes: Notes) -> None:
+    """So it is just after a stalled relay has sent its backlog."""
+    set_lag(0, 0)
+    note_the_removals(notes)
+    for path in LISTS:
+        assert {item["id"]: item["title"] for item in get(path)["items"]} == {KEPT: "kept", EMPTIED: "-"}
+        assert "Gateway-Cache-Groups" not in Client().get(f"/v1/{path}")
+    assert statuses() == [200, 410, 410, 200]
+    assert get(f"articles/{EMPTIED}")["title"] == "-"
+
+
+@pytest.mark.parametrize("lags", [(0, 0), (6, 0), (0, 6)], ids=["none", "consumer", "relay"])
+def test_noted_removals_stay_away_without_the_owner(
+    set_lag: SetLag, notes: Notes, owners: FakeOwners, lags: tuple[int, int]
+) -> None:
+    set_lag(*lags)
+    note_the_removals(notes)
+    owners.is_down = True
+    for path in LISTS:
+        body = get(path)
+        assert ([item["id"] for item in body["items"]], body["may_be_stale"]) == ([KEPT], True)
+        assert "secret" not in str(body)
+    assert get(BY_IDS)["deleted"] == [HIDDEN, DELETED]
+    assert statuses() == [200, 410, 410, 503]
+
+
+def test_with_a_gap_in_the_notes_only_confirmed_texts_are_served(set_lag: SetLag, notes: Notes, owners: FakeOwners) -> None:
+    set_lag(0, 0)
+    notes.has_gap = True
+    assert statuses() == [200, 410, 410, 200]
+    owners.is_down = True
+    assert {*statuses(), *(Client().get(f"/v1/{path}").status_code for path in LISTS)} == {503}
 
 
 def test_owner_that_times_out_is_not_asked_by_every_reader(set_lag: SetLag, monkeypatch: pytest.MonkeyPatch) -> None:

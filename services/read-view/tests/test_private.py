@@ -10,6 +10,7 @@ import pytest
 from django.test import Client
 from event_histories import History
 from fake_owners import FakeOwners
+from noted_versions import notes
 from private_reading import Reading, reading
 from read_view.projection import SORTS
 from reading_suite import Feed
@@ -18,8 +19,8 @@ from servicekit.projections.projecting import configured_projection
 from servicekit.projections.store import ProjectionStore
 from servicekit.rest import service_key
 
-__all__ = ["reading"]
-pytestmark = pytest.mark.ci
+__all__ = ["notes", "reading"]
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("notes")]
 
 
 @pytest.fixture(autouse=True)

@@ -5,13 +5,14 @@
 
 import pytest
 from django.test import Client
+from noted_versions import notes
 from private_reading import Reading, reading
 from search import selectors
 from searching import Index, post
 from service_suite import client_of
 
-__all__ = ["reading"]
-pytestmark = pytest.mark.ci
+__all__ = ["notes", "reading"]
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("notes")]
 
 
 def test_move_to_a_private_board_applies_before_its_event_arrives(index: Index, reading: Reading) -> None:

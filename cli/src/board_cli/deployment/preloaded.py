@@ -10,7 +10,7 @@ _SERVICEKIT = (
     *("management.commands.all_in_one", "management.commands.worker", "outbox.changes", "outbox.waking", "rest.neighbours"),
     *("rest.pagination", "rest.service_key", "runtime.command_line", "runtime.logs", "runtime.periodic", "runtime.public_url"),
     *("consuming.groups", "tasks.jobs", "telemetry.registry", "telemetry.tasks"),
-    *("consuming.marks", "outbox.watermarks", "rest.etags"),
+    *("consuming.marks", "outbox.version_notes", "outbox.watermarks", "rest.etags"),
 )
 MODULES = (
     "django.contrib.admindocs.views",  # for the REST framework

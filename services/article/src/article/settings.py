@@ -14,6 +14,8 @@ DATABASES = {"default": environment.database()}
 OUTBOX_CREATES_TOPICS = False
 # Note each change in Valkey. The web service caches a much-read post for a second, and bypasses that cache after a change.
 OUTBOX_NOTES_CHANGES = True
+# These events take a text away, so the read models learn of them at once, also while the relay or a consumer stands still.
+OUTBOX_NOTED_VERSIONS = dict.fromkeys(("article.updated", "article.hidden", "article.deleted"), "article_id")
 # Writes the database's current state to Kafka again, to repair or shorten the log.
 REPUBLISH = "article.upkeep.republishing.PUBLISHER"
 # A purge (erasing deleted texts from disk) stops rewriting a PostgreSQL table once a request has waited this long for the

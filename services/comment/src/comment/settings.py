@@ -11,6 +11,8 @@ DATABASES = {"default": environment.database()}
 OUTBOX_CREATES_TOPICS = False
 # Note each change in Valkey. The web service caches a much-read post for a second, and bypasses that cache after a change.
 OUTBOX_NOTES_CHANGES = True
+# These events take a text away, so the read models learn of them at once, also while the relay or a consumer stands still.
+OUTBOX_NOTED_VERSIONS = dict.fromkeys(("comment.updated", "comment.deleted"), "comment_id")
 # Writes the database's current state to Kafka again, to repair or shorten the log.
 REPUBLISH = "comment.upkeep.republishing.PUBLISHER"
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")

@@ -24,9 +24,10 @@ from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, Stri
 from servicekit.rest.identity import caller_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import body_of, query_of
+from servicekit.rest.problems import Unavailable
 
 from notification import badges, selectors, services
-from notification.confirming import confirm
+from notification.confirming import confirm, has_outdated
 from notification.freshness import freshness
 from notification.models import ARTICLE, KEY_MAX, Kind, Notification, Text
 
@@ -155,8 +156,9 @@ def _article_fields(article_id: int | None, article: Text | None, blocked_ids: s
     """Return the fields of `ArticleOutput`. `blocked_ids` are the users whom the caller has blocked."""
     title, is_shown = (article.excerpt, article.is_shown) if article is not None else ("", False)
     is_blocked = article is not None and article.writer_id in blocked_ids
-    state = {"article_shown": is_shown, "article_blocked": is_blocked, "muted": is_muted}
+    state: Json = {"article_shown": is_shown, "article_blocked": is_blocked, "muted": is_muted}
     state["article_emptied"] = article is not None and article.is_emptied
+    state["article_version"] = article.version if article is not None else 0  # Only `confirming` reads the versions.
     return {"article_id": article_id, "title": "" if is_blocked else title, **state}
 
 
@@ -175,6 +177,7 @@ def _notification_items(member_id: int, rows: Sequence[Notification]) -> list[Js
         item |= {
             "comment_id": _comment_id(row),
             "excerpt": excerpt,
+            "text_version": row.text.version if row.text is not None else 0,
             "created_at": row.at,
             "seen": row.is_seen,
             "read": row.is_read,
@@ -206,9 +209,12 @@ class OwnView(APIView):  # The base of the views that serve only the signed-in c
             if item["article_id"] not in readable_ids:
                 item.update(title="", excerpt="", article_shown=False, article_blocked=False, article_emptied=False)
         is_delayed, may_be_stale = badges.is_delayed(), False
-        if is_delayed or freshness.is_behind():
+        if is_delayed or freshness.is_behind() or has_outdated(items):
             stored_items = items
-            items, may_be_stale = confirm(stored_items)
+            try:
+                items, may_be_stale = confirm(stored_items)
+            except Unavailable:  # Any of the texts may have been removed.
+                is_delayed = may_be_stale = True
             # A mail cannot be taken back, so it waits until its texts, groups and counts are right.
             if is_for_mail and (may_be_stale or items != stored_items):
                 is_delayed = True

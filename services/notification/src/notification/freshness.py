@@ -36,11 +36,16 @@ class Freshness:
 
     def is_behind(self) -> bool:
         """Whether a consumer or the relay of a text's owner lags, or is not known to be current."""
-        if self._lag_ms() > lag.BEHIND_MS:
+        if self._cached_lag_ms() > lag.BEHIND_MS:
             self._caught_up_ms = _oldest_end_ms()
-        return lag.is_behind(self._lag_ms(), lag.ARTICLE_SERVICE, lag.COMMENT_SERVICE)
+        return lag.is_behind(self._cached_lag_ms(), lag.ARTICLE_SERVICE, lag.COMMENT_SERVICE)
 
-    def _lag_ms(self) -> int:
+    def lag_ms(self) -> int:
+        """Read how long ago the consumers were last at the end of every partition."""
+        self._caught_up_ms = _oldest_end_ms()
+        return self._cached_lag_ms()
+
+    def _cached_lag_ms(self) -> int:
         # `abs` keeps a clock that was set back from making the consumers look current.
         return abs(now_ms() - self._caught_up_ms)
 

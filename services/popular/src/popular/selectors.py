@@ -7,7 +7,7 @@ from functools import cache
 from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
 
-from board_rules.reading.lag import ARTICLE_SERVICE, current_articles, is_behind
+from board_rules.reading.lag import ARTICLE_SERVICE, current_articles, is_behind, is_outdated, require_notes
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from django.utils import timezone
 from servicekit.consuming import DependencyDown, Partition
@@ -76,8 +76,8 @@ def span_of_period(period: str) -> Span:
 def best(span: Span, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularList:
     """Return the span's best articles within `scope`, the boards that the caller may read. Raises Unavailable without Valkey.
 
-    While the consumer lags, the article service confirms them. Of two with the same score, the newer one comes first, because
-    Valkey then orders by the id, which grows with time.
+    While the consumer lags, the article service confirms them. If that is down, its notes must say which to leave out, or this
+    raises Unavailable. Of two with the same score, the newer one comes first, because Valkey then orders by the id.
     """
     articles: dict[str, Document] = {}
     is_unconfirmed = False
@@ -94,12 +94,17 @@ def best(span: Span, scope: Scope = UNRESTRICTED, size: int = SIZE) -> PopularLi
             continue
         # A corrupt document is None: skip it.
         documents = _listed({row.id: row.document for row in read.found if row.document is not None}, span, scope)
-        if not is_unconfirmed and is_behind(read.lag_ms(_partitions()), ARTICLE_SERVICE):
+        lag_ms = read.lag_ms(_partitions())
+        is_trusted = not is_behind(lag_ms, ARTICLE_SERVICE, notes_head=read.notes_head) and _unchanged(documents) == documents
+        if not is_unconfirmed and not is_trusted:
             try:
                 # Confirming can reveal that an article was emptied, or moved to a private board.
                 documents = _listed(_confirmed(documents), span, scope)
             except Unavailable:
+                require_notes(lag_ms, ARTICLE_SERVICE)
                 is_unconfirmed = True
+        if is_unconfirmed:
+            documents = _unchanged(documents)
         articles |= documents
         if len(read.found) < page.limit:
             break
@@ -118,6 +123,15 @@ def _listed(documents: dict[str, Document], span: Span, scope: Scope) -> dict[st
     )
     readable_ids = scope.readable(candidate_ids)
     return {key: document for key, document in documents.items() if key in readable_ids}
+
+
+def _unchanged(documents: dict[str, Document]) -> dict[str, Document]:
+    """Drop the articles of which the article service has noted a newer version."""
+    return {
+        key: document
+        for key, document in documents.items()
+        if not is_outdated(ARTICLE_SERVICE, key, document["content"]["version"])
+    }
 
 
 def _confirmed(documents: dict[str, Document]) -> dict[str, Document]:

@@ -3,6 +3,7 @@
 import hashlib
 from functools import lru_cache
 
+from board_rules.reading.lag import ARTICLE_SERVICE
 from board_rules.reading.policy import Scope
 from django.conf import settings
 from django.http import HttpResponse
@@ -21,7 +22,8 @@ def offer_list(response: HttpResponse, result: Result) -> HttpResponse:
     provenance = result.provenance
     if provenance.source != PROJECTION or provenance.needs_confirming or provenance.is_off_feed:
         return response
-    return cacheable(response, change_feed.of_projection(settings.SERVICE), is_personal=False)
+    groups = change_feed.of_projection(settings.SERVICE), change_feed.of_noted_versions(ARTICLE_SERVICE)
+    return cacheable(response, *groups, is_personal=False)
 
 
 def offer_article(response: HttpResponse, result: Result, scope: Scope) -> HttpResponse:

@@ -121,7 +121,7 @@ def unavailable_if_valkey_is_down() -> Iterator[None]:
 def provenance_of(source: str, read: ReadResult) -> Provenance:
     lag_ms = read.lag_ms(ALL_PARTITIONS)
     evicted_below = read.cutoff.id if read.cutoff else None
-    needs_confirming = is_behind(lag_ms, ARTICLE_SERVICE)
+    needs_confirming = is_behind(lag_ms, ARTICLE_SERVICE, notes_head=read.notes_head)
     is_off_feed = read.is_full or not read.is_current
     return Provenance(source, read.age_ms(), lag_ms, evicted_below, needs_confirming, is_off_feed)
 

@@ -23,7 +23,7 @@ from servicekit.projections import ReadResult, may_be_evicted
 from servicekit.rest.problems import NotFound, Unavailable
 
 from read_view import fallback, likers, projection
-from read_view.confirming import confirm_article
+from read_view.confirming import confirm_article, is_outdated
 from read_view.documents import Document
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, NEW
 from read_view.results import (
@@ -92,7 +92,7 @@ def article_get(
     version is still the same, `liked` is None.
 
     Raises Missing if there is no such article, Deleted if it is deleted or hidden, and Unavailable if the projection lacks its
-    text and the article service does not respond.
+    current text and the article service does not respond.
     """
     with unavailable_if_valkey_is_down():
         read = _read_article(article_id, reader_id)
@@ -134,13 +134,13 @@ def _article_result(read: ReadResult, versions: dict[str, int]) -> Result:
     body = summary_of(article, article.document)
     del body["excerpt"]
     body |= {"content": projection.text(article.document), "may_be_stale": False, "liked": None}
-    if source == PROJECTION and provenance.needs_confirming:
+    if (source == PROJECTION and provenance.needs_confirming) or is_outdated(body):
         return _confirmed(body, provenance)
     return Result(body, provenance, Reuse.BRIEFLY if needs_owner or provenance.is_off_feed else Reuse.UNTIL_CHANGED)
 
 
 def _confirmed(body: dict[str, Any], provenance: Provenance) -> Result:
-    confirmed_body = confirm_article(body)
+    confirmed_body = confirm_article(body, provenance)
     if confirmed_body is None:
         raise Deleted(body["id"], replace(provenance, source=OWNER))
     if confirmed_body["version"] != body["version"]:

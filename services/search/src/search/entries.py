@@ -61,6 +61,7 @@ class Heading(NamedTuple):
     title: str
     writer_id: int
     is_emptied: bool
+    version: int = 0  # Only a heading from the index has one.
 
 
 _COLUMNS = ", ".join(Entry._fields)
@@ -153,8 +154,8 @@ class Entries:
 
     def headings(self, article_ids: Sequence[int]) -> dict[int, Heading]:
         condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({plain_sql.places(article_ids)})"
-        rows = run(f"SELECT article_id, title, writer_id, is_emptied FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
-        return {key: Heading(title, writer_id, bool(is_emptied)) for key, title, writer_id, is_emptied in rows}
+        rows = run(f"SELECT article_id, title, writer_id, is_emptied, version FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
+        return {key: Heading(title, writer_id, bool(is_emptied), version) for key, title, writer_id, is_emptied, version in rows}
 
     def new_place(self, created_at: str) -> int:
         """Return the next free place in this millisecond, or in a later one if all its sequence numbers are taken."""

@@ -3,11 +3,23 @@
 from collections.abc import Sequence
 
 from board_events.fields import comment_texts, poll_text, post_texts
-from board_rules.reading.lag import current_articles, current_comments
+from board_rules.reading.lag import ARTICLE_SERVICE, COMMENT_SERVICE, current_articles, current_comments, is_outdated
 
 from search.entries import ARTICLE, Entry, Heading
 
 Headings = dict[int, Heading]  # By the article's id.
+
+
+def is_entry_outdated(entry: Entry) -> bool:
+    """Whether the entry's owner has noted a newer version of it."""
+    if entry.comment_id == ARTICLE:
+        return is_outdated(ARTICLE_SERVICE, entry.article_id, entry.version)
+    return is_outdated(COMMENT_SERVICE, entry.comment_id, entry.version)
+
+
+def unchanged_headings(headings: Headings) -> Headings:
+    """Drop those of the index's headings whose articles have a newer noted version."""
+    return {key: heading for key, heading in headings.items() if not is_outdated(ARTICLE_SERVICE, key, heading.version)}
 
 
 def confirm(found: Sequence[Entry]) -> tuple[list[Entry], Headings]:

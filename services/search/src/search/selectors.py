@@ -1,7 +1,7 @@
 """Runs a search, and returns a page of results from the boards that the reader may read.
 
-Invariant: no result is stale by more than a moment, unless its page says so. Either the index and the outboxes of the article and
-comment services had no lag just now, or these services have confirmed the page.
+Invariant: no result has a text that was deleted, hidden or edited away. Either the article and comment services have confirmed
+the page, or their notes of versions show that it is unchanged (`board_rules.reading.lag`).
 
 An entry is an indexed article or comment, and its "place" is its number in the index, which sorts by creation time. LIVE names
 the index tables in use. A `Match` is a query for the index, a `Scan` is its result, and `Marked` is a text with highlights.
@@ -105,8 +105,11 @@ def search(
     places = [place for place, _ in pairs[:size] if place is not None]
     next_cursor = pairs[-1][1] if len(pairs) > len(places) else None  # The pair beyond this page has the next page's cursor.
     is_partial = newest.resume_at is not None or any(place is None for place, _ in pairs)
-    is_trusted = _is_trusted(freshness)
-    entries, headings, may_be_stale = _readable(places, freshness, is_trusted=is_trusted)
+    entries = Entries(LIVE).at(places) if places else []
+    headings, may_be_stale = _indexed_headings(entries), False
+    is_trusted = _is_trusted(freshness, entries, headings)
+    if entries and not is_trusted:
+        entries, headings, may_be_stale = _confirmed(entries, headings, freshness)
     hits = _hits(entries, headings, phrases) if entries else []
     if not is_trusted:
         # Count only this page's hits: the matches on other pages are not confirmed, and may be hidden by now.
@@ -124,17 +127,19 @@ def _match(
     return Match(term_lists, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX, keep=keep)
 
 
-def _is_trusted(freshness: Freshness) -> bool:
+def _is_trusted(freshness: Freshness, entries: Sequence[Entry], headings: owners.Headings) -> bool:
     if freshness.age_ms is None or freshness.age_ms > TRUSTED_MS:
         return False
-    return not lag.is_behind(freshness.age_ms, lag.ARTICLE_SERVICE, lag.COMMENT_SERVICE)
+    if lag.is_behind(freshness.age_ms, lag.ARTICLE_SERVICE, lag.COMMENT_SERVICE):
+        return False
+    return owners.unchanged_headings(headings) == headings and not any(map(owners.is_entry_outdated, entries))
 
 
 def _hits(entries: Sequence[Entry], headings: owners.Headings, phrases: Sequence[queries.Phrase]) -> list[Hit]:
     marker, hits = Marker(phrases), []  # A `Marker` highlights the phrases in a text.
     for entry in entries:
         if entry.article_id in headings:  # Otherwise its article is deleted or hidden.
-            title, writer_id, is_emptied = headings[entry.article_id]
+            title, writer_id, is_emptied, _ = headings[entry.article_id]
             # A comment has no title of its own, so the title of its article gets no highlights.
             marked_title = Marked(title, []) if entry.title is None else marker.whole(text.composed(title))
             hits.append(Hit(entry, writer_id, marked_title, _excerpt(entry, marker), is_emptied))
@@ -159,28 +164,28 @@ def _excerpt(entry: Entry, marker: Marker) -> Marked:
     return with_quotations if with_quotations.marks else excerpt
 
 
-def _readable(places: Sequence[int], freshness: Freshness, *, is_trusted: bool) -> tuple[list[Entry], owners.Headings, bool]:
+def _confirmed(
+    entries: list[Entry], headings: owners.Headings, freshness: Freshness
+) -> tuple[list[Entry], owners.Headings, bool]:
     """Return the entries that may be shown, the headings of their articles, and whether these may be stale."""
-    if not places:
-        return [], {}, False
-    entries = Entries(LIVE).at(places)
-    if is_trusted:
-        return entries, _indexed_headings(entries), False
     if state_of(freshness) != CURRENT:
         entries, headings = owners.confirm(entries)
         return entries, headings, False
-    # An index that lags by at most BEHIND_MS is served even if a service cannot confirm it.
+    # An index that lags by at most BEHIND_MS is served even if a service cannot confirm it, without what that has noted.
     may_be_stale = False
     try:
         entries, headings = owners.confirm_articles(entries)
     except Unavailable:
-        headings, may_be_stale = _indexed_headings(entries), True
+        lag.require_notes(freshness.age_ms, lag.ARTICLE_SERVICE)
+        headings, may_be_stale = owners.unchanged_headings(headings), True
     try:
         entries = owners.confirm_comments(entries)
     except Unavailable:
+        lag.require_notes(freshness.age_ms, lag.COMMENT_SERVICE)
+        entries = [entry for entry in entries if not owners.is_entry_outdated(entry)]
         may_be_stale = True
     return entries, headings, may_be_stale
 
 
 def _indexed_headings(entries: Sequence[Entry]) -> owners.Headings:
-    return Entries(LIVE).headings(sorted({entry.article_id for entry in entries}))
+    return Entries(LIVE).headings(sorted({entry.article_id for entry in entries})) if entries else {}

@@ -18,11 +18,11 @@ def test_home_reports_the_lag_of_its_list(services: BoardServices, lag_ms: int, 
 
 
 def test_home_reports_the_events_that_a_stopped_relay_has_not_sent(services: BoardServices, monkeypatch) -> None:
-    monkeypatch.setattr(lag, "is_behind", lambda *arguments: True)
+    monkeypatch.setattr(lag, "is_relay_behind", lambda *arguments: True)
     assert Client().get("/v1/home").json()["behind_seconds"] == 0
     services.unsent = 1
     assert Client().get("/v1/home").json()["behind_seconds"] > 0
-    monkeypatch.setattr(lag, "is_behind", lambda *arguments: False)
+    monkeypatch.setattr(lag, "is_relay_behind", lambda *arguments: False)
     services.asked.clear()
     assert Client().get("/v1/home").json()["behind_seconds"] == 0
     assert "article" not in [service for service, *_ in services.asked]

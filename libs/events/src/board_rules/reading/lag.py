@@ -1,7 +1,8 @@
 """Decides when a read model must confirm its results, and fetches the current texts from their owners for that (ADR 0188).
 
 A deletion reaches a read model in two steps: the owner's relay sends it to Kafka, and the consumer applies it. The read model is
-trusted only while both are known to be at most BEHIND_MS behind.
+trusted only while both are known to be at most BEHIND_MS behind. Even then it confirms a copy that `is_outdated`: the owner notes
+each edit and removal in Valkey (`servicekit.outbox.version_notes`). The notes also say what to leave out while the owner is down.
 """
 
 import logging
@@ -11,6 +12,7 @@ from typing import Any
 
 from django.conf import settings
 from rest_framework import serializers
+from servicekit.outbox.version_notes import VersionNotes
 from servicekit.outbox.watermarks import Watermarks
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import PAGE_SIZE_MAX
@@ -29,18 +31,48 @@ States = dict[int, dict[str, Any]]  # Articles or comments by id, as their owner
 _neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS, as_service=True)
 _breaker = CircuitBreaker(failures_max=2)
 _watermarks = Watermarks()
+_notes = VersionNotes()
+_REMOVALS = ("article.deleted", "article.hidden", "comment.deleted")  # A hidden comment counts as deleted.
 
 
-def is_behind(lag_ms: int | None, *owners: str) -> bool:
-    """Whether a read model must confirm its copies of these services' texts.
+def is_behind(lag_ms: int | None, *owners: str, notes_head: str | None = None) -> bool:
+    """Whether a read model must confirm all its copies of these services' texts. If not, ask `is_outdated` about each.
 
-    `lag_ms` is the time since its consumer was last at the end of the log, or None if that is not known.
+    `lag_ms` is the time since its consumer was last at the end of the log, or None if that is not known. A projection
+    passes the `notes_head` of its read, which saves a round trip to Valkey.
     """
     if lag_ms is None or lag_ms > BEHIND_MS:
         return True
     if not mode.is_checking():  # The service runs alone, so there are no relays.
         return False
-    return not all(_watermarks.is_recent(owner, BEHIND_MS / 1000) for owner in owners)
+    _notes.follow(notes_head)
+    return any(is_relay_behind(owner) or not _notes.is_complete(owner, lag_ms / 1000) for owner in owners)
+
+
+def is_relay_behind(owner: str) -> bool:
+    """Whether this service may have events that have waited for its relay for more than BEHIND_MS."""
+    return mode.is_checking() and not _watermarks.is_recent(owner, BEHIND_MS / 1000)
+
+
+def is_outdated(owner: str, text_id: int | str, version: int) -> bool:
+    """Whether a text was edited, moved, hidden or deleted after this version. Call `is_behind` or `require_notes` first."""
+    return _notes.newer_than(owner, text_id, version) is not None
+
+
+def is_removed(owner: str, text_id: int | str, version: int) -> bool:
+    """Whether a text `is_outdated`, and is hidden or deleted now."""
+    note = _notes.newer_than(owner, text_id, version)
+    return note is not None and note.event_type in _REMOVALS
+
+
+def require_notes(lag_ms: int | None, owner: str) -> None:
+    """Prepare to serve copies that their owner cannot confirm. Raises Unavailable if `is_outdated` may miss some."""
+    if not mode.is_checking():
+        return
+    _notes.refresh()
+    is_complete = lag_ms is not None and _notes.is_complete(owner, lag_ms / 1000)
+    if not is_complete and mode.is_strict():  # Otherwise the service may be running without the owner.
+        raise Unavailable(f"the {owner} service does not respond, and it is not known which of its texts were removed")
 
 
 def current_articles(ids: Iterable[int | str]) -> States:
@@ -87,5 +119,5 @@ def fetch_states(client: Neighbours, url: str, ids: Iterable[int | str], **optio
 def may_be_stale_field() -> serializers.BooleanField:
     """Return the serializer field `may_be_stale`, which means the same in every service."""
     return serializers.BooleanField(
-        help_text="Whether this may show what was deleted or hidden: it is from a lagging copy that could not be confirmed."
+        help_text="Whether this is from a lagging copy that could not be confirmed. It lacks the texts that have changed since."
     )

@@ -19,7 +19,7 @@ from django.db import transaction
 from servicekit.correlation import require_id
 from servicekit.db.sqlite_lock import after_unlock, write_lock
 from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, encode, topic_of
-from servicekit.outbox import databases, keys, records
+from servicekit.outbox import databases, keys, records, version_notes
 from servicekit.outbox.changes import changes
 from servicekit.outbox.headers import encode_headers
 from servicekit.outbox.models import OutboxEvent
@@ -105,6 +105,7 @@ def publish(event: NewEvent, *, time: datetime | None = None, using: str | None 
     """
     alias = databases.of_transaction(using, "an event is published", function="publish")
     outbox_row(event, time or now()).save(using=alias)
+    _note_version(event, alias)
     _announce_after_commit([str(event.subject)], alias)
 
 
@@ -117,7 +118,16 @@ def publish_all(events: Sequence[tuple[NewEvent, datetime]], *, using: str | Non
     for start in range(0, len(events), _INSERT_ROWS):
         rows = [outbox_row(event, time) for event, time in events[start : start + _INSERT_ROWS]]
         OutboxEvent.objects.using(alias).bulk_create(rows)
+    for event, _ in events:
+        _note_version(event, alias)
     _announce_after_commit({str(event.subject) for event, _ in events}, alias)
+
+
+def _note_version(event: NewEvent, alias: str) -> None:
+    id_field = getattr(settings, "OUTBOX_NOTED_VERSIONS", {}).get(event.type)
+    if id_field is not None and event.aggregate is not None and isinstance(event.data, Mapping):
+        _, version = event.aggregate
+        version_notes.note(event.data[id_field], version, event.type, using=alias)
 
 
 def _announce_after_commit(subjects: Iterable[str], alias: str) -> None:

@@ -15,6 +15,7 @@ from servicekit.projections.errors import guarded
 from servicekit.projections.keys import ProjectionKeys, index_member
 from servicekit.projections.lifecycle import Generations
 from servicekit.projections.reads import Cutoff, Document, Ranking, ReadResult, Reference
+from servicekit.runtime.valkey_names import VERSION_NOTES_HEAD
 
 
 class Queries:
@@ -23,7 +24,7 @@ class Queries:
     def __init__(self, client: Redis, keys: ProjectionKeys, document_format: DocumentFormat, generations: Generations) -> None:
         self._client = client
         self._reader = reads.Reader(client)
-        self._names = {"name": keys.name, "pointer": keys.pointer, "full": keys.full}
+        self._names = {"name": keys.name, "pointer": keys.pointer, "full": keys.full, "notes_head": VERSION_NOTES_HEAD}
         self._format = document_format
         self._generations = generations
 

@@ -32,6 +32,7 @@ Document: TypeAlias = Any
 # `pointer` and `full` are the keys of those names in `ProjectionKeys`.
 # `field` and `other` are a `Reference`'s field and kind. `parts` names large fields of a document that have keys of their own.
 # `entries` names entries to read of each document (see `entries`), and `extra_key` is any one key to read along.
+# `notes_head` is the key VERSION_NOTES_HEAD.
 # `take` appends a page of an index to `ids` and `scores`, and strips the zeros that pad the ids there. `take_apart` names the
 # header's fields. After the header come the texts of the documents, then of the referenced documents, and then of each part.
 SCRIPT = """
@@ -130,7 +131,7 @@ end
 local answer = {cjson.encode({
     label, redis.call('GET', prefix .. 'last-event-ms'), redis.call('HGETALL', prefix .. 'ends'), total, ids, scores,
     texts('event', ask.kind, ids), wanted, redis.call('MGET', prefix .. 'cutoff:' .. ask.kind, ask.full, prefix .. 'rewound'),
-    entries, ask.extra_key and redis.call('GET', ask.extra_key) or false,
+    entries, ask.extra_key and redis.call('GET', ask.extra_key) or false, redis.call('GET', ask.notes_head) or '',
 })}
 local columns = {documents}
 if ask.field then columns[2] = texts('document', ask.other, others) end
@@ -229,6 +230,7 @@ class ReadResult:
     is_full: bool = False
     extra: str | None = None  # The value of the read's `extra_key`, if that exists.
     is_rewound: bool = False  # Whether a log went back, so that the projection may differ from it until its rebuild.
+    notes_head: str = ""  # It tells whether there are new notes of versions (`servicekit.outbox.version_notes`).
 
     def age_ms(self) -> int | None:
         """Return how long ago the last applied event happened, or None if there was none."""
@@ -309,7 +311,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
     """
     header_text, *texts = answer.split(SEPARATOR)
     header = _HEADER_JSON.decode(header_text)  # A missing value is false or an empty string.
-    label, last_event_ms, ends, total, ids, scores, events, page_size, (cutoff, full, rewound), entries, extra = header
+    label, last_event_ms, ends, total, ids, scores, events, page_size, (cutoff, full, rewound), entries, extra, head = header
     count = len(ids)
     values = iter(parse(texts))  # Consecutive columns with `count` values each.
     documents = list(islice(values, count))
@@ -336,6 +338,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         is_full=bool(full),
         extra=extra or None,
         is_rewound=bool(rewound),
+        notes_head=head,
     )
 
 

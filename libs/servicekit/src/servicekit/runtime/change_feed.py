@@ -20,6 +20,11 @@ def of_publisher(service: str) -> str:
     return f"{service}:subjects"
 
 
+def of_noted_versions(service: str) -> str:
+    """Return the group that changes when this service commits a version that it has noted, such as an edit or a deletion."""
+    return f"{service}:noted-versions"
+
+
 def of_document(projection: str, kind: str, aggregate_id: int | str) -> str:
     """Return the group that changes when a projection applies an event to this document, or repairs it."""
     return f"{projection}:{kind}:{aggregate_id}"

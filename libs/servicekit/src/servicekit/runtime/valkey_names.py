@@ -18,6 +18,10 @@ RECENT_CHANGE = "changed:{subject}"  # All services share these keys.
 RELAY_CHANNEL = "outbox:{service}"
 WORK_CHANNEL = "work:{service}"
 OUTBOX_WATERMARK = "{service}:outbox-watermark"
+# All services share these three keys: a stream, a string and a hash (`servicekit.outbox.version_notes`).
+VERSION_NOTES = "servicekit:version-notes"
+VERSION_NOTES_HEAD = "servicekit:version-notes-head"
+VERSION_NOTES_COVERAGE = "servicekit:version-notes-coverage"
 LOG_CHECKS = "log-checks:{source}"
 
 # A projection has the name of its service. `servicekit.projections.keys` lays out the keys of a generation.

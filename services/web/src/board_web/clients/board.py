@@ -116,7 +116,7 @@ def _unsent_ms() -> int:
 
     That takes a request only while the relay is not known to be at work.
     """
-    if lag.is_behind(0, lag.ARTICLE_SERVICE):
+    if lag.is_relay_behind(lag.ARTICLE_SERVICE):
         with suppress(Refused, Unavailable):
             if oldest_at := outbox(settings.ARTICLE_URL)["oldest_at"]:
                 return round(time.time() * 1000) - _milliseconds(oldest_at)

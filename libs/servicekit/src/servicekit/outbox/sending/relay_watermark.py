@@ -7,6 +7,7 @@ from django.conf import settings
 
 from servicekit.outbox import databases
 from servicekit.outbox.models import TASK_QUEUE, OutboxEvent
+from servicekit.outbox.version_notes import VersionNotes
 from servicekit.outbox.watermarks import Watermarks
 from servicekit.runtime.project import service_name
 
@@ -19,6 +20,7 @@ class RelayWatermark:
     def __init__(self, alias: str) -> None:
         self._is_enabled = getattr(settings, "OUTBOX_NOTES_CHANGES", False) and alias == databases.main()
         self._watermarks = Watermarks()
+        self._notes = VersionNotes()
         self._due_at = -math.inf
 
     def advance_if_due(self, *, is_empty: bool) -> None:
@@ -32,3 +34,5 @@ class RelayWatermark:
             if oldest_at := unsent_events.order_by("id").values_list("created_at", flat=True).first():
                 watermark = oldest_at.timestamp()
         self._watermarks.store(service_name(), watermark)
+        if getattr(settings, "OUTBOX_NOTED_VERSIONS", None):
+            self._notes.cover(service_name(), watermark)

@@ -7,7 +7,7 @@
 
 // A busy thread is not fetched more often.
 const REFETCH_MS = 5000;
-// Popular posts, search and notifications may have an edit up to five seconds later than the stream (board_rules.reading.lag).
+// Popular posts, search and notifications have their own consumers, which may apply an event some seconds later than the stream.
 const LAG_MS = 7000;
 // The fetches of many pages are spread over this time.
 const SPREAD_MS = 2000;
