@@ -110,6 +110,19 @@ def test_read_view_and_then_the_cache_decide_while_the_article_service_is_down(o
         assert {item["article_id"] for item in Client().get("/v1/writers/8/comments").json()["items"]} == {shown["id"]}
 
 
+def test_a_board_serves_no_comments_of_an_article_that_no_service_vouches_for(
+    others: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    known = write(others.article()["id"]).json()
+    others.hold()
+    unknown = write(others.article()["id"]).json()  # It could as well have been deleted since.
+    monkeypatch.setattr("comment.articles.mode.is_strict", lambda: True)
+    for down, statuses in (({"article"}, [200, 503]), ({"article", "read-view"}, [503, 503])):
+        others.down = down
+        assert [Client().get(f"/v1/comments/{comment['id']}").status_code for comment in (known, unknown)] == statuses
+        assert write(unknown["article_id"]).status_code == 201
+
+
 def test_lagging_read_view_does_not_reopen_a_hidden_article(others: BoardServices) -> None:
     post = others.article()
     post["hidden_reason"] = "spam"

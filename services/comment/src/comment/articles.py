@@ -3,8 +3,8 @@
 Comments of deleted, hidden (by staff) and private (board closed to the caller) articles are closed, and only staff write below a
 locked article. The article service is asked on every request, so a change applies at once. The read-view service, which keeps
 copies of articles, says whether an unknown article was deleted or never existed, and stands in while the article service is
-down. When neither responds, comments stay open, unless this process has cached the article as closed (ADR 0099). A reader whose
-`scope` (the boards that they may read) lacks any board gets no such fallback (ADR 0099).
+down. When neither knows the article, its comments can be written unless this process has cached it as closed, but a board serves
+none. A reader whose `scope` (the boards that they may read) lacks any board gets no such fallback (ADR 0099).
 """
 
 import logging
@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from enum import Enum, auto
 from typing import Any
 
+from board_rules.reading import mode
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from django.conf import settings
 from rest_framework import status
@@ -83,7 +84,7 @@ class Articles:
 
         Raises NotFound, ArticleGone, ArticleHidden or ArticleLocked otherwise.
         """
-        access = self.access([article_id], authorization, scope)[article_id]
+        access = self.access([article_id], authorization, scope, to_write=to_write)[article_id]
         # Both get the same response, so that a private article stays secret.
         if access == Access.PRIVATE or (must_exist and access == Access.NEVER_EXISTED):
             raise NotFound(f"article not found: {article_id}")
@@ -99,8 +100,13 @@ class Articles:
         """Return the ids of the articles whose comments the caller may read."""
         return {article_id for article_id, access in self.access(article_ids, authorization, scope).items() if access.may_read}
 
-    def access(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> dict[int, Access]:
-        """Return the access to up to 100 articles. One that never existed is PRIVATE if any board is private to `scope`."""
+    def access(
+        self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED, *, to_write: bool = False
+    ) -> dict[int, Access]:
+        """Return the access to up to 100 articles. One that never existed is PRIVATE if any board is private to `scope`.
+
+        Raises Unavailable if the caller would read the comments of an article that may be private, deleted or hidden.
+        """
         ids = set(article_ids)
         response = self._fetch(f"{settings.ARTICLE_URL}/v1/articles/access", ids, authorization)
         access_by_id = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
@@ -127,6 +133,10 @@ class Articles:
             for article_id in missing_ids:
                 access_by_id[article_id] = Access.GONE if response is not None else self._closed.get(article_id, Access.OPEN)
         self._cache(access_by_id)
+        if response is None and not to_write and mode.is_strict():  # Otherwise this service may be running without the others.
+            listed_ids = {int(item["id"]) for item in (view_response or {"items": []})["items"]}
+            if any(access_by_id[article_id].may_read for article_id in missing_ids - listed_ids):
+                raise Unavailable("neither the article service nor read-view says whether these articles still exist")
         return access_by_id
 
     def _fetch(self, url: str, ids: set[int], authorization: str | None, **query: str) -> dict[str, Any] | None:
