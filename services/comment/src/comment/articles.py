@@ -133,7 +133,7 @@ class Articles:
             for article_id in missing_ids:
                 access_by_id[article_id] = Access.GONE if response is not None else self._closed.get(article_id, Access.OPEN)
         self._cache(access_by_id)
-        if response is None and not to_write and mode.is_strict():  # Otherwise this service may be running without the others.
+        if response is None and not to_write and mode.is_checking():  # Otherwise this service runs without the others.
             listed_ids = {int(item["id"]) for item in (view_response or {"items": []})["items"]}
             if any(access_by_id[article_id].may_read for article_id in missing_ids - listed_ids):
                 raise Unavailable("neither the article service nor read-view says whether these articles still exist")

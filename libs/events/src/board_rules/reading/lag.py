@@ -71,7 +71,7 @@ def require_notes(lag_ms: int | None, owner: str) -> None:
         return
     _notes.refresh()
     is_complete = lag_ms is not None and _notes.is_complete(owner, lag_ms / 1000)
-    if not is_complete and mode.is_strict():  # Otherwise the service may be running without the owner.
+    if not is_complete:
         raise Unavailable(f"the {owner} service does not respond, and it is not known which of its texts were removed")
 
 
