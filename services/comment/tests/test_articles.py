@@ -116,7 +116,7 @@ def test_a_board_serves_no_comments_of_an_article_that_no_service_vouches_for(
     known = write(others.article()["id"]).json()
     others.hold()
     unknown = write(others.article()["id"]).json()  # It could as well have been deleted since.
-    monkeypatch.setattr("comment.articles.mode.is_strict", lambda: True)
+    monkeypatch.setattr("comment.articles.mode.is_checking", lambda: True)
     for down, statuses in (({"article"}, [200, 503]), ({"article", "read-view"}, [503, 503])):
         others.down = down
         assert [Client().get(f"/v1/comments/{comment['id']}").status_code for comment in (known, unknown)] == statuses
