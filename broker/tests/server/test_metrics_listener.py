@@ -163,3 +163,22 @@ def test_closing_ends_its_connections(world: World) -> None:
     world.listener.close()
     world.pass_time(100)
     assert client.ended
+
+
+@pytest.mark.parametrize(
+    ("host", "status"),
+    [
+        ("127.0.0.1:9404", 200),
+        ("192.0.2.7", 200),
+        ("[::ffff:192.0.2.7]:9404", 200),
+        ("broker-1:9404", 200),
+        ("Listed.example:9404", 200),
+        ("other.example:9404", 400),
+        ("127.0.0.1.other.example", 400),
+    ],
+)
+def test_with_a_list_of_hosts_other_domain_names_are_refused(host: str, status: int) -> None:
+    world, request = World(), f"GET /metrics HTTP/1.1\r\nHost: {host}\r\nAccept: */*\r\n\r\n".encode()
+    assert world.ask(request).startswith("HTTP/1.1 200")
+    world.listener.hosts = ["listed.example"]
+    assert world.ask(request).startswith(f"HTTP/1.1 {status}")

@@ -3,6 +3,8 @@
 Only a node with a metrics address has this timer, so it does not affect simulated nodes.
 """
 
+from collections.abc import Collection
+
 from tinykraft.clock.port import Timer, next_tick_ms
 from tinykraft.metrics import Summary
 from tinykraft.node.broker import Broker
@@ -20,14 +22,14 @@ PERIOD_MS = 60_000
 class Monitor:
     """Binds `address` at once, or raises OSError, and serves metrics from `start` on."""
 
-    def __init__(self, broker: Broker, address: tuple[str, int]) -> None:
+    def __init__(self, broker: Broker, address: tuple[str, int], hosts: Collection[str] = ()) -> None:
         self._broker = broker
         self._clock = broker.world.clock
         self._loop_delay = Summary()
         self._started_ms = self._clock.wall_ms()
         self._rotated_ms = 0
         self._timer: Timer | None = None
-        self.listener = MetricsListener(broker.world.network, self._clock, *address, self._text)
+        self.listener = MetricsListener(broker.world.network, self._clock, *address, self._text, hosts=hosts)
 
     def start(self) -> None:
         """Start to serve and to sample. Call this after the broker has created all its parts."""

@@ -12,7 +12,7 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Collection, Coroutine, Iterator
 from typing import Any
 
 from tinykraft.clock.randomness import Randomness
@@ -56,6 +56,7 @@ async def serve(
     world: MakeWorld = real_world,
     *,
     metrics: Address | None = None,
+    metrics_hosts: Collection[str] = (),
     short_waits: bool = False,
 ) -> None:
     """Run a broker until `stop` is set. Raises StartError if it cannot start, or its log directory or a callback fails.
@@ -80,7 +81,7 @@ async def serve(
         gc.freeze()  # Objects from the start-up live long, so later collections need not visit them.
         on_ready(broker)
 
-    with _monitored(broker, metrics) as start_monitor:
+    with _monitored(broker, metrics, metrics_hosts) as start_monitor:
         try:
             broker.start(ready)
         except START_ERRORS as error:
@@ -103,7 +104,7 @@ async def serve(
 
 
 @contextlib.contextmanager
-def _monitored(broker: Broker, address: Address | None) -> Iterator[Callable[[], None]]:
+def _monitored(broker: Broker, address: Address | None, hosts: Collection[str]) -> Iterator[Callable[[], None]]:
     """Bind the metrics address, and yield a function that starts serving. Raises StartError if the address is in use."""
     if address is None:
         yield lambda: None
@@ -111,7 +112,7 @@ def _monitored(broker: Broker, address: Address | None) -> Iterator[Callable[[],
     from tinykraft.node.monitor import Monitor  # noqa: PLC0415 - a broker without metrics starts without their modules
 
     try:
-        monitor = Monitor(broker, address)
+        monitor = Monitor(broker, address, hosts)
     except OSError as error:
         raise StartError(f"{error.strerror}; metrics need another address (--metrics, TINYKRAFT_METRICS)") from None
     log.info("metrics are served at %s", monitor.listener.url)
@@ -158,6 +159,7 @@ def run(
     world: MakeWorld = real_world,
     *,
     metrics: Address | None = None,
+    metrics_hosts: Collection[str] = (),
     short_waits: bool = False,
 ) -> None:
     """Run a broker in this process until SIGTERM or SIGINT."""
@@ -192,7 +194,9 @@ def run(
             loop.add_signal_handler(number, on_signal)
         _report_threads_to(loop)
         try:
-            await serve(config, cluster_id, ready, stop, world, metrics=metrics, short_waits=short_waits)
+            await serve(
+                config, cluster_id, ready, stop, world, metrics=metrics, metrics_hosts=metrics_hosts, short_waits=short_waits
+            )
         except Exception:
             kill_timer.start()
             raise

@@ -6,7 +6,8 @@ Each connection serves one request, and is closed after `CONNECTION_MS` whatever
 
 import asyncio
 import logging
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Collection
 
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.metrics import CONTENT_TYPE
@@ -20,13 +21,21 @@ REQUEST_BYTES_MAX = 8 * 1024
 CONNECTION_MS = 10_000
 TEXT_MS = 500
 END = b"\r\n\r\n"  # the blank line that ends the headers of a request
+# Finds a domain name in the Host header. An address, or a name without a dot such as a container's, belongs to no other site.
+_DOMAIN = re.compile(r"\r\nhost:[ \t]*(?![\d.]+(?::|\s|$))([^\s:\[.]*\.[^\s:]*)")
 
 
 class MetricsListener:
-    """Serves `GET /metrics` once `accept` is called. It binds its port at once, and raises OSError if that fails."""
+    """Serves `GET /metrics` once `accept` is called. It binds its port at once, and raises OSError if that fails.
 
-    def __init__(self, network: Network, clock: Clock, host: str, port: int, make_text: Callable[[], str]) -> None:
+    With `hosts`, it refuses every other domain name, under which another site's page could read the metrics (DNS rebinding).
+    """
+
+    def __init__(
+        self, network: Network, clock: Clock, host: str, port: int, make_text: Callable[[], str], *, hosts: Collection[str] = ()
+    ) -> None:
         self.clock = clock
+        self.hosts = hosts
         self._make_text = make_text
         self._text = ""
         # When the cached page was rendered; None before the first request.
@@ -111,6 +120,9 @@ class MetricsConnection(asyncio.BufferedProtocol):
         words = request.partition(b"\r\n")[0].decode("latin-1").split(" ")
         if len(words) != 3 or not words[2].startswith("HTTP/1."):
             return _response("400 Bad Request", "this is no HTTP/1 request\n")
+        domain = _DOMAIN.search(request.decode("latin-1").lower())
+        if self._listener.hosts and domain and domain[1] not in self._listener.hosts:
+            return _response("400 Bad Request", "the Host header's name is not allowed; add it to TINYKRAFT_METRICS_HOSTS\n")
         method, target, _ = words
         if target.partition("?")[0] != PATH:
             return _response("404 Not Found", f"the metrics are at {PATH}\n")

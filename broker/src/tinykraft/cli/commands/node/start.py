@@ -5,6 +5,7 @@ shipped server.properties hold. By default, only this machine can connect, and t
 Linux ~/.local/share/tinykraft. CLUSTER_ID, or else KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, names the cluster of a
 directory that is formatted now. KAFKA_OPTS=-Djava.security.auth.login.config=FILE names a JAAS file.
 --metrics HOST:PORT, or TINYKRAFT_METRICS, serves the broker's metrics to Prometheus at http://HOST:PORT/metrics.
+TINYKRAFT_METRICS_HOSTS=NAME,NAME refuses requests for them under any other domain name.
 """
 
 import argparse
@@ -33,6 +34,7 @@ from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, r
 LOG_LEVEL = "TINYKRAFT_LOG_LEVEL"
 LOG_LEVEL_ALIAS = "BROKER_LOG_LEVEL"
 METRICS = "TINYKRAFT_METRICS"
+METRICS_HOSTS = "TINYKRAFT_METRICS_HOSTS"
 LOG_LEVELS = ("DEBUG", "INFO", "WARNING", "ERROR", "CRITICAL")
 PORT_MAX = 65535
 OTHER_PORTS = "--override listeners=PLAINTEXT://127.0.0.1:18700,CONTROLLER://127.0.0.1:18701"
@@ -151,7 +153,8 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
             )
         prepare_directory(config, log.warning)
         log.info("the data is in %s", config.log_directory)
-        run(config, _cluster_id(config), on_ready, world, metrics=metrics, short_waits=options.short_waits)
+        hosts = os.environ.get(METRICS_HOSTS, "").lower().replace(",", " ").split()
+        run(config, _cluster_id(config), on_ready, world, metrics=metrics, metrics_hosts=hosts, short_waits=options.short_waits)
     except (ConfigError, StartError) as error:
         print(f"tinykraft start: {_explain(error)}", file=sys.stderr)
         return 1
