@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Any
 
 from django.conf import settings
-from django.core.exceptions import PermissionDenied, RequestDataTooBig, SuspiciousOperation, TooManyFieldsSent
+from django.core.exceptions import DisallowedHost, PermissionDenied, RequestDataTooBig, SuspiciousOperation, TooManyFieldsSent
 from django.http import Http404, HttpRequest, JsonResponse
 from rest_framework import exceptions, status
 from rest_framework.request import Request
@@ -180,6 +180,8 @@ def _plain(number: int, code: str, title: str) -> JsonResponse:
 
 def bad_request(request: HttpRequest, exception: Exception) -> JsonResponse:
     """Django's handler400: bad requests that never reach a view."""
+    if isinstance(exception, DisallowedHost):
+        return _plain(400, "invalid", "the Host header's name is not allowed; set BOARD_PUBLIC_URL, or add it to ALLOWED_HOSTS")
     return _plain(400, "invalid", "the request is not valid")
 
 

@@ -150,7 +150,7 @@ def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
         return server_error(request)
     text = _("Please go back and try again.")
     if isinstance(exception, DisallowedHost):
-        text = _("%(host)s is not an allowed host name. Set BOARD_PUBLIC_URL, or ALLOWED_HOSTS for a service run by hand.")
+        text = _("%(host)s is not an allowed host name. Set BOARD_PUBLIC_URL. Under Compose or by hand, ALLOWED_HOSTS works too.")
         text %= {"host": request.META.get("HTTP_HOST", "")}
     if isinstance(exception, TooManyFieldsSent):
         text = _("A form or an address may have at most %(count)s fields.") % {"count": settings.DATA_UPLOAD_MAX_NUMBER_FIELDS}
