@@ -40,13 +40,14 @@ services:
       NOTIFICATION_URL: http://notification:8000
       # With this key the services verify tokens.
       TOKEN_PUBLIC_KEY_FILE: /keys/public/public.pem
-      ALLOWED_HOSTS: "*"
+      # Further names in the Host header. A service accepts this machine's, the containers' and those of the addresses above.
+      ALLOWED_HOSTS: ${ALLOWED_HOSTS:-}
       BOARD_COMPARE_SECONDS: ${BOARD_COMPARE_SECONDS:-600}
       # Where this machine reaches the brokers. By this variable, the pages know to show commands for Docker Compose.
       BOARD_COMPOSE_BROKERS: "127.0.0.1:${BROKER_PORT:-${BOARD_NUMBER:-}9092},\
         127.0.0.1:${BROKER_2_PORT:-${BOARD_NUMBER:-}9093},\
         127.0.0.1:${BROKER_3_PORT:-${BOARD_NUMBER:-}9094}"
-      # With our own brokers, idle consumers use long polls. board/broker means ours, whatever BOARD_NUMBER is.
+      # With our own brokers, idle consumers use long polls. board/broker means ours, whatever its tag is.
       BOARD_COMPOSE_BROKER_IMAGE: ${BROKER_IMAGE:-board/broker}
       BOARD_CONSOLE: ${BOARD_CONSOLE:-}
       BOARD_INCLUDE_GROUPS: ${BOARD_INCLUDE_GROUPS:-}

@@ -6,14 +6,14 @@ A service's settings module begins with `from servicekit.settings import *`, and
 import secrets
 from typing import Any
 
-from servicekit.runtime import cors_origins, debug_mode, environment, public_url, rest_settings
+from servicekit.runtime import cors_origins, debug_mode, environment, host_names, public_url, rest_settings
 
 SERVICE = ""
 """The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`."""
 
 SECRET_KEY = environment.text("DJANGO_SECRET_KEY", secrets.token_urlsafe(50))
 DEBUG = debug_mode.is_on()
-ALLOWED_HOSTS = [host.strip() for host in environment.text("ALLOWED_HOSTS", "127.0.0.1,localhost,[::1],testserver").split(",")]
+ALLOWED_HOSTS = host_names.allowed()
 # The board's public address. It is empty when the board only runs locally.
 PUBLIC_URL = public_url.read()
 ALLOWED_HOSTS += public_url.hosts(PUBLIC_URL)
@@ -111,7 +111,7 @@ LOGGING: dict[str, Any] = {
 }
 
 if DEBUG:
-    ALLOWED_HOSTS = debug_mode.allowed_hosts()
+    ALLOWED_HOSTS = host_names.local()
     MIDDLEWARE.insert(0, "servicekit.rest.debug_pages.DebugPagesMiddleware")
     DEFAULT_EXCEPTION_REPORTER_FILTER = "servicekit.rest.debug_pages.SecretsFilter"
     DRAIN_SECONDS = 0  # A restart must be quick, and no other replica takes over.

@@ -7,7 +7,7 @@ from django.http import HttpResponse
 from django.test import RequestFactory, override_settings
 from django.views.debug import ExceptionReporter
 from servicekit.rest.debug_pages import DebugPagesMiddleware, SecretsFilter
-from servicekit.runtime import debug_mode
+from servicekit.runtime import debug_mode, host_names
 
 HIDDEN = "hunter2"
 
@@ -65,7 +65,7 @@ def test_only_this_machine_and_the_containers_are_allowed_hosts(monkeypatch: pyt
     monkeypatch.setenv("ALLOWED_HOSTS", "*")
     monkeypatch.setenv("READ_VIEW_URL", "http://read-view:8000")
     monkeypatch.setenv("OTHER_URL", "http://other.example:8000")
-    assert debug_mode.allowed_hosts() == ["127.0.0.1", ".localhost", "[::1]", "testserver", "read-view"]
+    assert host_names.local() == ["127.0.0.1", ".localhost", "[::1]", "testserver", "read-view"]
 
 
 def fail(password: str) -> None:

@@ -12,10 +12,10 @@ from typing import NoReturn
 from django.conf import settings
 
 from servicekit.runtime import environment
+from servicekit.runtime.host_names import PUBLISHED_VARIABLE
 
 VARIABLE = "BOARD_DEBUG"
 CLUB_OBJECTION = "this is a club's board"
-_PUBLISHED_VARIABLE = "BOARD_COMPOSE_ADDRESS"  # The host address on which Docker Compose publishes the pages.
 _ON = ("ON", "1", "TRUE", "YES")
 _OFF = ("OFF", "0", "FALSE", "NO")
 
@@ -36,7 +36,7 @@ def objection(variables: Mapping[str, str]) -> str | None:
     for name in ("BOARD_PUBLIC_URL", "BOARD_PROXY", "BOARD_IN_KUBERNETES"):
         if variables.get(name, "").strip():
             return f"other machines can reach this board ({name})"
-    published = variables.get(_PUBLISHED_VARIABLE)
+    published = variables.get(PUBLISHED_VARIABLE)
     if published and not _is_loopback(published):
         return f"other machines can reach this board (WEB_ADDRESS={published})"
     return None
@@ -46,7 +46,7 @@ def check_server(host: str) -> None:
     """In this mode, exit if a server would listen to other machines, and raise at once if its views cannot be imported."""
     if not is_on():
         return
-    if not _is_loopback(os.environ.get(_PUBLISHED_VARIABLE) or host):  # Under Compose, the published address decides.
+    if not _is_loopback(os.environ.get(PUBLISHED_VARIABLE) or host):  # Under Compose, the published address decides.
         refuse(f"other machines can reach this server (--host {host})")
     import_module(settings.ROOT_URLCONF)
 
@@ -54,27 +54,12 @@ def check_server(host: str) -> None:
 def is_local_client(address: str) -> bool:
     """Return whether a request from this address comes from this machine. Another server than ours may listen on any address."""
     # Under Compose, requests come from the containers' network, and `objection` has checked the published address.
-    return bool(os.environ.get(_PUBLISHED_VARIABLE)) or _is_loopback(address.removeprefix("::ffff:"))
+    return bool(os.environ.get(PUBLISHED_VARIABLE)) or _is_loopback(address.removeprefix("::ffff:"))
 
 
 def refuse(reason: str) -> NoReturn:
     advice = "Start it without debug mode (--reload), or develop on another board"
     environment.refuse(VARIABLE, "on", f"{reason}, and debug pages show code and private data. {advice}")
-
-
-def allowed_hosts() -> list[str]:
-    """Return this machine's names, and those by which the services call each other.
-
-    With any other name, a page of another site could read the debug pages through DNS rebinding.
-    """
-    hosts = ["127.0.0.1", ".localhost", "[::1]", "testserver"]
-    if published := os.environ.get(_PUBLISHED_VARIABLE):
-        hosts.append(published)
-    for name, value in os.environ.items():
-        container = name.removesuffix("_URL").lower().replace("_", "-")
-        if value.startswith(f"http://{container}:"):  # For example, READ_VIEW_URL=http://read-view:8000.
-            hosts.append(container)
-    return hosts
 
 
 def _is_loopback(host: str) -> bool:
