@@ -10,9 +10,10 @@
 # `extends` takes a container's details, such as its environment and its logging, from deploy/compose/.
 # docs/compose.md lists the variables. `docker compose config article` prints the result.
 
-# EVERY CLONE ON THIS MACHINE IS THE SAME BOARD, and `down --volumes` in one deletes the data of all.
-# To give a clone its own data, images and ports (28000 for 8000, and so on), first put BOARD_NUMBER=2 into its file .env.
-name: board${BOARD_NUMBER:-}
+# Each clone has its own data and images, because the project is named after its path: /home/ann/board gives board-in-homeannboard.
+# To run two clones at once, give one other ports (28000 for 8000, and so on) with BOARD_NUMBER=2 in its file .env.
+# Compose 2.26.0 reads this line twice, and the second time accepts only the name that it has made of it the first time.
+name: ${COMPOSE_PROJECT_NAME:-board${BOARD_NUMBER:-}-in-${PWD:-an-unknown-directory}}
 
 # KAFKA_MIN_INSYNC_REPLICAS is Kafka's setting min.insync.replicas, and so on.
 x-kafka-settings: &kafka-settings
@@ -53,7 +54,7 @@ x-health: &health { interval: 3s, timeout: 65m, retries: 40, start_period: 60s }
 x-roles:
   - &broker
     extends: { file: deploy/compose/infrastructure.yml, service: "broker${BROKER_IMAGE:+-from-a-registry}" }
-    image: ${BROKER_IMAGE:-board${BOARD_NUMBER:-}/broker}
+    image: ${BROKER_IMAGE:-board/broker:${COMPOSE_PROJECT_NAME}}
     depends_on: *after-secrets
   - &server
     extends: { file: deploy/compose/base.yml, service: service }
@@ -110,7 +111,7 @@ services:
   # Stores a post and its event in one PostgreSQL transaction (the outbox pattern).
   article:
     <<: *server
-    image: board${BOARD_NUMBER:-}/article
+    image: board/article:${COMPOSE_PROJECT_NAME}
     environment: &article-environment
       <<: *kafka-client
       DATABASE_URL: postgresql://article@postgres:5432/article
@@ -122,7 +123,7 @@ services:
   # Publishes the outbox to article-topic.
   article-worker:
     <<: *worker
-    image: board${BOARD_NUMBER:-}/article
+    image: board/article:${COMPOSE_PROJECT_NAME}
     environment: *article-environment
     volumes: *article-volumes
     depends_on: *article-needs
@@ -130,7 +131,7 @@ services:
   # Stores comments in the same way, in a database of its own.
   comment:
     <<: *server
-    image: board${BOARD_NUMBER:-}/comment
+    image: board/comment:${COMPOSE_PROJECT_NAME}
     environment: &comment-environment
       <<: *kafka-client
       DATABASE_URL: postgresql://comment@postgres:5432/comment
@@ -142,7 +143,7 @@ services:
   # Publishes the outbox to comment-topic.
   comment-worker:
     <<: *worker
-    image: board${BOARD_NUMBER:-}/comment
+    image: board/comment:${COMPOSE_PROJECT_NAME}
     environment: *comment-environment
     volumes: *comment-volumes
     depends_on: *comment-needs
@@ -150,7 +151,7 @@ services:
   # Serves the ranking of popular posts from Valkey.
   popular:
     <<: *server
-    image: board${BOARD_NUMBER:-}/popular
+    image: board/popular:${COMPOSE_PROJECT_NAME}
     build: { context: ., target: service, args: { MEMBER: popular }, tags: ["board${BOARD_NUMBER:-}/popular:1.4.0"] }
     # Drills (failure experiments) stop this service through a parent process.
     entrypoint: &below-a-parent [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
@@ -162,7 +163,7 @@ services:
   # Consumes both topics as the group popular, and updates the ranking.
   popular-worker:
     <<: *worker
-    image: board${BOARD_NUMBER:-}/popular
+    image: board/popular:${COMPOSE_PROJECT_NAME}
     entrypoint: *below-a-parent
     environment: *kafka-client
     volumes: *popular-volumes
@@ -171,7 +172,7 @@ services:
   # Serves posts and lists with their counts from Valkey (the read model of CQRS).
   read-view:
     <<: *server
-    image: board${BOARD_NUMBER:-}/read-view
+    image: board/read-view:${COMPOSE_PROJECT_NAME}
     build: { context: ., target: service, args: { MEMBER: read-view }, tags: ["board${BOARD_NUMBER:-}/read-view:1.4.0"] }
     environment: *kafka-client
     volumes: [public-keys:/keys/public:ro, read-view-client:/secrets:ro]
@@ -181,7 +182,7 @@ services:
   # Consumes both topics as the group read-view, and updates the read model.
   read-view-worker:
     <<: *worker
-    image: board${BOARD_NUMBER:-}/read-view
+    image: board/read-view:${COMPOSE_PROJECT_NAME}
     entrypoint: *below-a-parent
     environment: *kafka-client
     volumes: [public-keys:/keys/public:ro, read-view-client:/secrets:ro, drill-key:/drill-key:ro]
@@ -196,11 +197,18 @@ services:
     depends_on: *after-secrets
   board-scripts:
     extends: { file: deploy/compose/infrastructure.yml, service: board-scripts }
+    depends_on: &own-board { clone-check: *completed }
+
+  # Stops the start if the project is not this clone's board. `docker compose logs clone-check` then says what to do.
+  clone-check:
+    extends: { file: deploy/compose/infrastructure.yml, service: clone-check }
+    volumes: [clone:/board, "./deploy:/clone/deploy:ro,z", "./deploy/compose/projects:/clone/projects:z"]
 
   # docker compose run --rm kafka kafka-topics.sh --bootstrap-server broker-1:19092 --list
   kafka:
     extends: { file: deploy/compose/infrastructure.yml, service: kafka }
     profiles: [commands]
+    depends_on: *own-board
 
   # Runs a program of examples/, as you have saved it: docker compose run --rm example read_articles.py
   example:
@@ -208,6 +216,7 @@ services:
     profiles: [commands]
     environment: *kafka-client
     volumes: ["./examples:/examples:ro,z"]
+    depends_on: *own-board
 
   # The broker that the drill new-broker adds and removes again. At all other times this container runs no broker.
   broker-4:
@@ -229,7 +238,7 @@ services:
     extends: { file: deploy/compose/base.yml, service: service }
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/keys.sh]
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     build: { context: ., target: service, args: { MEMBER: web }, tags: ["board${BOARD_NUMBER:-}/web:1.4.0"] }
     environment: &pages-environment
       DATABASE_URL: postgresql://web@postgres:5432/web
@@ -256,7 +265,7 @@ services:
   web-migrate:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     environment:
       <<: *pages-environment
     volumes:
@@ -268,7 +277,7 @@ services:
 
   web:
     <<: *server
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     environment:
       <<: *pages-environment
       # The mail server's address has a password, so no other service gets it.
@@ -288,7 +297,7 @@ services:
 
   web-worker:
     <<: *worker
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     environment:
       <<: *pages-environment
       # The mail server's address has a password, so no other service gets it.
@@ -305,7 +314,7 @@ services:
   article-migrate:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
-    image: board${BOARD_NUMBER:-}/article
+    image: board/article:${COMPOSE_PROJECT_NAME}
     build: { context: ., target: service, args: { MEMBER: article }, tags: ["board${BOARD_NUMBER:-}/article:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://article@postgres:5432/article
@@ -319,7 +328,7 @@ services:
   comment-migrate:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
-    image: board${BOARD_NUMBER:-}/comment
+    image: board/comment:${COMPOSE_PROJECT_NAME}
     build: { context: ., target: service, args: { MEMBER: comment }, tags: ["board${BOARD_NUMBER:-}/comment:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://comment@postgres:5432/comment
@@ -333,7 +342,7 @@ services:
   popular-jobs:
     <<: *worker
     command: [jobs, --health-host, 0.0.0.0, --health-port, "8010"]
-    image: board${BOARD_NUMBER:-}/popular
+    image: board/popular:${COMPOSE_PROJECT_NAME}
     volumes:
       - public-keys:/keys/public:ro
       - popular-client:/secrets:ro
@@ -342,7 +351,7 @@ services:
   read-view-jobs:
     <<: *worker
     command: [jobs, --health-host, 0.0.0.0, --health-port, "8010"]
-    image: board${BOARD_NUMBER:-}/read-view
+    image: board/read-view:${COMPOSE_PROJECT_NAME}
     volumes:
       - public-keys:/keys/public:ro
       - read-view-client:/secrets:ro
@@ -351,7 +360,7 @@ services:
   search-migrate:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
-    image: board${BOARD_NUMBER:-}/search
+    image: board/search:${COMPOSE_PROJECT_NAME}
     build: { context: ., target: service, args: { MEMBER: search }, tags: ["board${BOARD_NUMBER:-}/search:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
@@ -364,7 +373,7 @@ services:
 
   search:
     <<: *server
-    image: board${BOARD_NUMBER:-}/search
+    image: board/search:${COMPOSE_PROJECT_NAME}
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
       PGPASSFILE: /passwords/search/pgpass
@@ -377,7 +386,7 @@ services:
 
   search-worker:
     <<: *worker
-    image: board${BOARD_NUMBER:-}/search
+    image: board/search:${COMPOSE_PROJECT_NAME}
     entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
@@ -392,7 +401,7 @@ services:
   notification-migrate:
     extends: { file: deploy/compose/base.yml, service: service }
     command: [migrate, --no-input]
-    image: board${BOARD_NUMBER:-}/notification
+    image: board/notification:${COMPOSE_PROJECT_NAME}
     build: { context: ., target: service, args: { MEMBER: notification }, tags: ["board${BOARD_NUMBER:-}/notification:1.4.0"] }
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
@@ -405,7 +414,7 @@ services:
 
   notification:
     <<: *server
-    image: board${BOARD_NUMBER:-}/notification
+    image: board/notification:${COMPOSE_PROJECT_NAME}
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
       PGPASSFILE: /passwords/notification/pgpass
@@ -418,7 +427,7 @@ services:
 
   notification-worker:
     <<: *worker
-    image: board${BOARD_NUMBER:-}/notification
+    image: board/notification:${COMPOSE_PROJECT_NAME}
     entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
@@ -435,7 +444,7 @@ services:
   secrets:
     extends: { file: deploy/compose/base.yml, service: ours }
     build: { context: ., target: secrets }
-    image: board${BOARD_NUMBER:-}/secrets
+    image: board/secrets:${COMPOSE_PROJECT_NAME}
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/secrets.sh]
     init: true
@@ -464,7 +473,7 @@ services:
   # Sets the ACLs, and writes the logins of added services into their volumes.
   acls: &kafka-setup
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/topics
+    image: board/topics:${COMPOSE_PROJECT_NAME}
     # Only root can write into a new volume.
     user: root
     entrypoint: [sh, -ec]
@@ -502,11 +511,11 @@ services:
       - notification-password:/passwords/notification
     depends_on: { postgres: *healthy }
 
-  # Runs the commands of ./board. Its profile keeps `up` from starting it. It has no `depends_on`, because with one, `run` would
+  # Runs the commands of ./board. Its profile keeps `up` from starting it. It depends on no server, because `run` would then
   # start a broker that was stopped on purpose, and replace containers when the shell lacks their original ports.
   board:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     profiles: [commands]
     entrypoint: [python3, -m, board_cli]
@@ -540,11 +549,12 @@ services:
       - comment-password:/passwords/comment:ro
       - search-password:/passwords/search:ro
       - notification-password:/passwords/notification:ro
+    depends_on: *own-board
 
   # Unlike `board`, it may write the keys. It needs databases that nothing has migrated.
   restore:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     profiles: [commands]
     entrypoint: [python3, -m, board_cli, restore]
@@ -564,7 +574,7 @@ services:
   # Sends restored data to Kafka. `up --wait` fails if a container exits that nothing depends on, so the jobs depend on this one.
   republish:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/republish.sh]
@@ -598,7 +608,7 @@ services:
   # Periodically erases deleted data from all files, and makes the nightly backups.
   purge:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     restart: unless-stopped
     entrypoint: [python3, -m, board_cli, purge]
@@ -616,7 +626,7 @@ services:
   # Runs the drills (failure experiments) that the pages start. Where drills are off, it only sleeps.
   drills:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     restart: unless-stopped
     entrypoint: [python3, -m, board_cli.supervisor.compose_control]
@@ -650,6 +660,8 @@ volumes:
   broker-2:
   broker-3:
   broker-4:
+  # The path of the clone that this board belongs to.
+  clone:
   # The digest of the running drill's key, which the parent processes check.
   drill-key:
   public-keys:

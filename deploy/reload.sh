@@ -36,7 +36,7 @@ require_own_board() {
     if [ "$ports" != "$loopback_ports" ]; then
         refuse "other machines can reach a port of this board (WEB_ADDRESS, or ports in your override file)"
     fi
-    # Clones share one board, so the running one may have the settings of another clone.
+    # The running board may have been started with other settings.
     running=$(docker compose exec -T web env </dev/null 2>/dev/null || true)
     if echo "$running" | grep -Eiq '^BOARD_(MODE=.*club|PUBLIC_URL=.|PROXY=.)'; then
         refuse "the running board is public or a club's"

@@ -87,7 +87,8 @@ def start_containers(clone: Clone) -> Figures:
 def _separate_images(root: Path, project: str) -> None:
     """Give the clone's images names of their own, and a first step that no earlier build has left in the engine's cache."""
     for file in (root / "docker-compose.yml", *root.glob("deploy/compose/*.yml")):
-        file.write_text(file.read_text("utf-8").replace("board${BOARD_NUMBER:-}/", f"{project}/"), "utf-8")
+        renamed = re.sub(r"board\$\{BOARD_NUMBER:-\}/|board/(?=[\w-]+:\$)", f"{project}/", file.read_text("utf-8"))
+        file.write_text(renamed, "utf-8")
     recipe = (root / "Dockerfile").read_text("utf-8")
     first_stage = " AS runtime\n"
     assert first_stage in recipe

@@ -45,6 +45,8 @@ x-broker-tuning: &broker-tuning
   # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
   KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: "10000"
   TINYKRAFT_METRICS: ":9404"
+  # The port is published, so a page of another site could read it under that site's name (DNS rebinding).
+  TINYKRAFT_METRICS_HOSTS: ${TINYKRAFT_METRICS_HOSTS:-host.docker.internal}
   BOARD_SECURE: ${BOARD_SECURE:-}
   # Of Apache Kafka, when that is the image.
   KAFKA_HEAP_OPTS: -Xmx512m
@@ -77,7 +79,7 @@ services:
 
   spare-node:
     <<: [*node, *ours]
-    image: board${BOARD_NUMBER:-}/broker
+    image: board/broker:${COMPOSE_PROJECT_NAME}
     command: []
     init: true
     environment:
@@ -107,7 +109,7 @@ services:
   valkey:
     <<: *ours
     build: { context: ../.., target: valkey, tags: ["board${BOARD_NUMBER:-}/valkey:1.4.0"] }
-    image: board${BOARD_NUMBER:-}/valkey
+    image: board/valkey:${COMPOSE_PROJECT_NAME}
     restart: unless-stopped
     command: >-
       sh /secrets/scripts/repair-aof.sh
@@ -124,15 +126,25 @@ services:
   board-scripts:
     <<: *ours
     build: { context: ../.., target: broker, tags: ["board${BOARD_NUMBER:-}/broker:1.4.0"] }
-    image: board${BOARD_NUMBER:-}/broker
+    image: board/broker:${COMPOSE_PROJECT_NAME}
     user: root
     entrypoint: [/opt/board/scripts/share.sh]
     volumes: [brokers-secrets:/volumes/brokers, postgres-socket:/volumes/postgres, valkey-secrets:/volumes/valkey]
 
-  # Kafka's command line tools, for either kind of broker. It depends on nothing, so it starts no broker that a lesson has killed.
+  clone-check:
+    <<: *ours
+    build: { context: ../.., target: scripts }
+    image: board/scripts:${COMPOSE_PROJECT_NAME}
+    entrypoint: [/opt/board/scripts/clone-check.sh]
+    network_mode: none
+    environment:
+      PROJECT: ${COMPOSE_PROJECT_NAME}
+      BOARD_NUMBER: ${BOARD_NUMBER:-}
+
+  # Kafka's command line tools, for either kind of broker. It depends on no broker, so it starts none that a lesson has killed.
   kafka:
     <<: *ours
-    image: board${BOARD_NUMBER:-}/broker
+    image: board/broker:${COMPOSE_PROJECT_NAME}
     profiles: [commands]
     entrypoint: [/opt/board/scripts/kafka-tool.sh]
     command: [ls, /opt/kafka/bin]
@@ -141,7 +153,7 @@ services:
 
   example:
     <<: *ours
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     profiles: [commands]
     # The mounted files may be readable only by their owner.
     user: root

@@ -22,7 +22,7 @@ BROKER_PORTS = ("BROKER_PORT", "BROKER_2_PORT", "BROKER_3_PORT")
 METRICS_PORTS = ("BROKER_METRICS_PORT", "BROKER_2_METRICS_PORT", "BROKER_3_METRICS_PORT")
 PORTS = (*BROKER_PORTS, *METRICS_PORTS, *(f"{service.variable}_PORT" for service in SERVICES.values()))
 MIGRATIONS = tuple(f"{service.name}-migrate" for service in SERVICES.values() if service.database)
-ONCE = {"board-scripts", "acls", "topics", "databases", *MIGRATIONS, "web-keys", "republish"}
+ONCE = {"clone-check", "board-scripts", "acls", "topics", "databases", *MIGRATIONS, "web-keys", "republish"}
 BROKERS = ("broker-1", "broker-2", "broker-3")
 JOBS = tuple(f"{service.name}-jobs" for service in SERVICES.values() if service.jobs)
 WORKERS = tuple(f"{name}-worker" for name in SERVICES)
@@ -148,7 +148,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.fixture(scope="session")
-def engine() -> None:
+def engine() -> Iterator[None]:
     """A Docker engine that answers, with Compose v2; skips with the reason when there is none."""
     for command in (["docker", "info", "--format", "{{.ServerVersion}}"], ["docker", "compose", "version", "--short"]):
         try:
@@ -157,6 +157,16 @@ def engine() -> None:
             pytest.skip("no Docker engine: there is no program docker")
         if done.returncode != 0:
             pytest.skip(f"no Docker engine: `{' '.join(command[:2])}` says {done.stderr.strip()[:200]}")
+    yield
+    remove_images(f"board-*-{os.getpid()}")
+    remove_images(f"board-*-{os.getpid()}-*")
+
+
+def remove_images(project_pattern: str) -> None:
+    """Remove the tags that these projects have built. The layers stay in the build cache."""
+    listing = ["docker", "image", "ls", "--format", "{{.Repository}}:{{.Tag}}", f"board/*:{project_pattern}"]
+    if images := subprocess.check_output(listing, text=True, timeout=60).split():
+        subprocess.run(["docker", "image", "rm", *images], capture_output=True, timeout=300, check=True)
 
 
 def volumes() -> set[str]:

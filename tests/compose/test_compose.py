@@ -35,7 +35,7 @@ from running_board import RunningBoard
 from tinykraft_cluster.values import Position, total_lag
 from waiting import wait_until
 
-from .conftest import BROKERS, ONCE, ROOT, RUNNING, Project
+from .conftest import BROKERS, METRICS_PORTS, ONCE, ROOT, RUNNING, Project
 from .drilling import assert_as_claimed, latest_run, lessons_with_a_button, new_member
 
 pytestmark = pytest.mark.timeout(1800)
@@ -161,9 +161,21 @@ def test_getting_started_works_with_compose(project: Project, board: RunningBoar
 
 
 @pytest.mark.ci
+def test_every_published_port_refuses_the_name_of_another_site(project: Project, board: RunningBoard) -> None:
+    log_guard.expect("*", "DisallowedHost|Invalid HTTP_HOST", traceback=True)
+    advice = {f"{url}/v1/openapi": "ALLOWED_HOSTS" for url in board.urls.values()}
+    advice |= {f"{board.urls['web']}{path}": "ALLOWED_HOSTS" for path in ("/", "/v1/boards")}
+    advice |= {f"http://127.0.0.1:{project.ports[name]}/metrics": "TINYKRAFT_METRICS_HOSTS" for name in METRICS_PORTS}
+    for url, variable in advice.items():
+        assert requests.get(url, headers={"Host": "localhost"}, timeout=30).ok, url
+        refused = requests.get(url, headers={"Host": "other.example"}, timeout=30)
+        assert refused.status_code == 400 and variable in refused.text, url
+
+
+@pytest.mark.ci
 def test_local_guest_reads_the_console_but_not_deleted_text(board: RunningBoard) -> None:
     wait_until(lambda: all(group in board.page("/console/groups") for group in GROUPS), "the groups in the console", 120)
-    elsewhere = requests.get(f"{board.urls['web']}/console", headers={"Host": "board.example"}, allow_redirects=False, timeout=30)
+    elsewhere = requests.get(f"{board.urls['web']}/console", headers={"Host": "web"}, allow_redirects=False, timeout=30)
     assert elsewhere.status_code == 302
 
     def records() -> str:

@@ -79,7 +79,7 @@ def test_broker_image_variable_changes_only_the_brokers_image(engine: None, monk
     after = yaml.safe_load(ours.run("config"))
     for name in BROKERS:
         assert after["services"][name].pop("image") == "apache/kafka:4.3.1"
-        assert before["services"][name].pop("image") == "board/broker"
+        assert before["services"][name].pop("image") == f"board/broker:{ours.name}"
         assert after["services"][name].pop("pull_policy") == "missing"
         assert before["services"][name].pop("pull_policy") == "never"
         assert "build" not in after["services"][name]
@@ -219,7 +219,8 @@ def test_no_anonymous_volume_is_left_and_bind_mounts_work_under_selinux(containe
 def configuration(root: Path, *options: str) -> dict[str, Any]:
     """Return what Compose makes of a checkout, with the project's default name and ports."""
     command = ["docker", "compose", *options, "--profile", "*", "config"]
-    return dict(yaml.safe_load(subprocess.check_output(command, cwd=root, timeout=120)))
+    as_in_a_shell = os.environ | {"PWD": str(root)}
+    return dict(yaml.safe_load(subprocess.check_output(command, cwd=root, env=as_in_a_shell, timeout=120)))
 
 
 @pytest.fixture
@@ -250,6 +251,25 @@ def test_a_second_board_shares_nothing_with_the_first(clone: Path) -> None:
     assert environment["BOARD_COOKIE_SUFFIX"] == "1"
 
 
+def test_clones_of_the_same_name_share_no_data_or_image_with_each_other_or_an_earlier_release(clone: Path) -> None:
+    def resources(root: Path) -> set[str]:
+        board = configuration(root)
+        names = {resource["name"] for resource in (board, *board["volumes"].values(), *board["networks"].values())}
+        return names | {container["image"] for container in board["services"].values()}
+
+    namesake = shutil.copytree(clone, clone / "trial" / clone.name)
+    own = resources(clone)
+    assert own & resources(namesake) == {"postgres:17"}
+    assert not own & {"board", "board_postgres", "board/web", "board/web:latest"}
+
+
+def test_every_container_waits_for_the_check_of_the_clone(containers: Containers) -> None:
+    def waits(name: str) -> bool:
+        return name == "clone-check" or any(map(waits, containers[name].get("depends_on", {})))
+
+    assert [name for name in containers if not waits(name)] == []
+
+
 def test_a_new_service_changes_nothing_that_a_broker_or_store_depends_on(clone: Path) -> None:
     """Compose replaces a container whose definition or image has changed, and version 2.26 also all that depend on it."""
     before = configuration(clone)["services"]
@@ -263,14 +283,21 @@ def test_a_new_service_changes_nothing_that_a_broker_or_store_depends_on(clone: 
     while unchecked:
         name = unchecked.pop()
         assert after[name] == before[name]
-        assert after[name]["image"] in ("board/broker", "board/secrets", "board/valkey", "postgres:17")
-        assert after[name].get("build", {}).get("target") in (None, "broker", "secrets", "valkey")
+        assert after[name]["image"].partition(":")[0] in (
+            "board/broker",
+            "board/scripts",
+            "board/secrets",
+            "board/valkey",
+            "postgres",
+        )
+        assert after[name].get("build", {}).get("target") in (None, "broker", "scripts", "secrets", "valkey")
         unchecked.extend(after[name].get("depends_on", {}))
 
 
 @needs_clone
 def test_the_last_releases_containers_keep_their_names_volumes_and_ports(clone: Path, tmp_path_factory) -> None:
-    """A renamed project or volume would start an upgraded board empty."""
+    """A renamed volume would start an upgraded board empty."""
+    (clone / ".env").write_text("COMPOSE_PROJECT_NAME=board\n")  # `clone-check` asks for this line.
     released = tmp_path_factory.mktemp("released")
     export(commit_of(last_release().name), released, "deploy/compose", "docker-compose*")
     before, after = configuration(released), configuration(clone)

@@ -96,6 +96,7 @@ def test_backup_is_restored_into_another_project(project: Project, tmp_path: Pat
     assert b"the database is not empty" in piped(project, "restore", "-", given=backup.stdout).stderr
     project.run("stop", "--timeout", "15")
     try:
+        copy.run("build")
         assert b"is damaged" in piped(copy, "restore", "-", given=backup.stdout[:-100]).stderr
         restored = piped(copy, "restore", "-", given=backup.stdout)
         assert restored.returncode == 0, restored.stderr
@@ -130,7 +131,7 @@ def test_club_moves_to_another_project_in_one_command(project: Project) -> None:
     old("PATCH", f"boards/{board_id}", {"reading": "everybody"})  # The other tests expect a site without private boards.
     project.run("stop", "--timeout", "15")
     try:
-        copy.run("up", "--wait")
+        copy.run("up", "--build", "--wait")
         moved = piped(copy, "board", "import", "-", given=export.stdout)
         assert moved.returncode == 0, moved.stderr
         new = as_staff(copy)

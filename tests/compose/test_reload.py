@@ -38,7 +38,7 @@ def copy_tree(root: Path) -> None:
 def reader(engine: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Reader]:
     project = Project(name=f"board-reload-{os.getpid()}", root=tmp_path_factory.mktemp("reload") / "board")
     copy_tree(project.root)
-    # The number gives the edited code images of its own.
+    # The number keeps the edited code from the images' version tags, which the Helm chart runs.
     (project.root / ".env").write_text(f"BOARD_NUMBER=3\nWORD_COUNT_PORT={free_ports(1)[0]}\n")
 
     def shell(command: str) -> str:

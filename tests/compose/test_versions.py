@@ -35,7 +35,7 @@ def resolved(version: str, mode: str) -> dict[str, Any]:
     if not directory or not program.exists():
         pytest.skip(f"Compose {version} is missing from BOARD_TEST_COMPOSE_VERSIONS; .ci/run --full installs it")
     command = [program, "--env-file", os.devnull, "--file", FILE, *MODES[mode], "--profile", "*", "config", "--format", "json"]
-    output = subprocess.check_output(command, cwd=ROOT, env=os.environ | {"BOARD_RELOAD": "on"}, timeout=120)
+    output = subprocess.check_output(command, cwd=ROOT, env=os.environ | {"BOARD_RELOAD": "on", "PWD": str(ROOT)}, timeout=120)
     containers = json.loads(output)["services"]
     for container in containers.values():
         # Only newer versions print the variables that are not set, as null.

@@ -41,10 +41,10 @@ def load_images() -> Callable[..., object]:
 
 @pytest.fixture(scope="session")
 def images(load_images: Callable[..., object]) -> None:
-    run("docker", "compose", "--file", ROOT / "docker-compose.yml", "build")
+    run("docker", "compose", "--project-name", "kubernetes-test", "--file", ROOT / "docker-compose.yml", "build")
     # This pulls the image only if Docker lacks it.
     run("docker", "run", "--rm", "--entrypoint=true", "postgres:17")
-    load_images("postgres:17", *(f"{name}:{tag}" for name in IMAGES for tag in (__version__, "latest")))
+    load_images("postgres:17", "board/valkey:kubernetes-test", *(f"{name}:{__version__}" for name in IMAGES))
 
 
 @pytest.fixture(scope="module")

@@ -37,10 +37,10 @@ def test_the_chart_has_the_version_and_the_services_of_the_board() -> None:
 
 
 def test_the_images_are_those_of_compose_and_ours_are_pulled_only_from_a_named_registry() -> None:
-    # Each image has the tag of this version, beside the plain name under which Compose runs it.
+    # Each image has the tag of this version, beside the project's tag under which Compose runs it.
     files = [ROOT / "docker-compose.yml", ROOT / "deploy/compose/infrastructure.yml"]
     text = "".join(path.read_text() for path in files).replace("${BOARD_NUMBER:-}", "")
-    built = [name for name in re.findall(rf'tags: \["(board/\S+):{__version__}"\]', text) if f"image: {name}\n" in text]
+    built = [name for name in re.findall(rf'tags: \["(board/\S+):{__version__}"\]', text) if f"image: {name}:$" in text]
     used = {(container["image"], container.get("imagePullPolicy")) for pod in pods().values() for container in pod["containers"]}
     assert used - {(f"{name}:{__version__}", "Never") for name in built} == {("postgres:17", None)}
     (web,) = pods("--set=image.repository=example.org/club")["web"]["containers"]

@@ -36,7 +36,7 @@ spec:
       resources: { requests: { cpu: 100m } }
       readinessProbe: { tcpSocket: { port: 5432 } }
     - name: valkey
-      image: board/valkey
+      image: board/valkey:kubernetes-test
       imagePullPolicy: Never
       command: [valkey-server, --requirepass, only-for-tests, --appendonly, "yes"]
       resources: { requests: { cpu: 100m } }

@@ -20,7 +20,7 @@ SCALE_FILE = ROOT / "docker-compose.scale.yml"
 BASE_FILE = ROOT / "deploy/compose/base.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
 END = "  # Above: written by `./board compose`.\n"
-NUMBER = "${BOARD_NUMBER:-}"  # A further board on one machine has this digit in its images' names and before its ports.
+NUMBER = "${BOARD_NUMBER:-}"  # A further board on one machine has this digit before its ports.
 # Drills stop and observe this service. So its server and its worker run below a parent process, as the brokers do.
 DRILLED_SERVICE = "popular"
 _SECRET_HOLDERS = ("authority", "brokers", "valkey", "admin")  # Besides the services, these have a volume of secrets.
@@ -62,7 +62,7 @@ SECURING = """
   secrets:
     extends: { file: deploy/compose/base.yml, service: ours }
     build: { context: ., target: secrets }
-    image: board${BOARD_NUMBER:-}/secrets
+    image: board/secrets:${COMPOSE_PROJECT_NAME}
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/secrets.sh]
     init: true
@@ -81,7 +81,7 @@ SECURING = """
   # Sets the ACLs, and writes the logins of added services into their volumes.
   acls: &kafka-setup
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/topics
+    image: board/topics:${COMPOSE_PROJECT_NAME}
     # Only root can write into a new volume.
     user: root
     entrypoint: [sh, -ec]
@@ -118,11 +118,11 @@ DATABASES_ONCE = """
     depends_on: { postgres: *healthy }
 """
 COMMANDS = """
-  # Runs the commands of ./board. Its profile keeps `up` from starting it. It has no `depends_on`, because with one, `run` would
+  # Runs the commands of ./board. Its profile keeps `up` from starting it. It depends on no server, because `run` would then
   # start a broker that was stopped on purpose, and replace containers when the shell lacks their original ports.
   board:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     profiles: [commands]
     entrypoint: [python3, -m, board_cli]
@@ -141,12 +141,13 @@ COMMANDS = """
       @LOGS
       - broker-4:/brokers/broker-4
       @MOUNTS
+    depends_on: *own-board
 """
 RESTORING = """
   # Unlike `board`, it may write the keys. It needs databases that nothing has migrated.
   restore:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     profiles: [commands]
     entrypoint: [python3, -m, board_cli, restore]
@@ -162,7 +163,7 @@ RESTORING = """
   # Sends restored data to Kafka. `up --wait` fails if a container exits that nothing depends on, so the jobs depend on this one.
   republish:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     entrypoint: [sh, -ec]
     command: [/opt/board/scripts/republish.sh]
@@ -180,7 +181,7 @@ PURGING = """
   # Periodically erases deleted data from all files, and makes the nightly backups.
   purge:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     restart: unless-stopped
     entrypoint: [python3, -m, board_cli, purge]
@@ -199,7 +200,7 @@ DRILLING = """
   # Runs the drills (failure experiments) that the pages start. Where drills are off, it only sleeps.
   drills:
     extends: { file: deploy/compose/base.yml, service: service }
-    image: board${BOARD_NUMBER:-}/web
+    image: board/web:${COMPOSE_PROJECT_NAME}
     init: true
     restart: unless-stopped
     entrypoint: [python3, -m, board_cli.supervisor.compose_control]
@@ -320,11 +321,10 @@ def _container_name(service: Service, role: str) -> str:
 
 
 def _container(service: Service, role: str) -> str:
-    image = f"board{NUMBER}/{service.name}"
-    lines = [*_ROLE_LINES[role], f"image: {image}"]
+    lines = [*_ROLE_LINES[role], f"image: board/{service.name}:${{COMPOSE_PROJECT_NAME}}"]
     if role == _roles(service)[0]:
-        # Compose runs the image by its plain name, and the Helm chart by this further tag.
-        tags = f'tags: ["{image}:{__version__}"]'
+        # Compose runs the image by its project's tag, which no other clone builds, and the Helm chart by this further tag.
+        tags = f'tags: ["board{NUMBER}/{service.name}:{__version__}"]'
         lines.append(f"build: {{ context: ., target: service, args: {{ MEMBER: {service.name} }}, {tags} }}")
     if has_parent(service, role):
         lines.append("entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]")

@@ -36,7 +36,7 @@ def renewed(services: Sequence[Service]) -> dict[Path, str]:
     compose_text = generator.FILE.read_text("utf-8")
     if generator.END not in compose_text.partition(generator.BEGIN)[2]:
         raise _damaged(generator.FILE)
-    if "&server" not in compose_text:  # The generated containers refer to this anchor.
+    if "&own-board" not in compose_text:  # The generated containers refer to this anchor.
         raise CliError(f"{generator.FILE.name} is that of an earlier release; take this release's, as docs/upgrading.md says")
     texts = {generator.FILE: generator.renewed(compose_text, services)}
     head, _, tail = _around(generator.BASE_FILE, ADDRESSES)
