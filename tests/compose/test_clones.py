@@ -74,7 +74,7 @@ class Machine:
         project = clone.project
         assert str(self.directory.name).lower() in project, "the project is not this test's own"
         self.cleanup.callback(remove_images, project)
-        self.cleanup.callback(Clone(self.directory).run, f"docker compose --project-name {project} down --volumes")
+        self.cleanup.callback(Clone(self.directory.parent).run, f"docker compose --project-name {project} down --volumes")
         return clone
 
 
@@ -125,6 +125,13 @@ def test_a_start_from_a_subdirectory_is_led_to_the_clones_board(machine: Machine
     below = machine.tidied(Clone(clone.root / "deploy"))
     clone.put_into_env(below.refusal())
     assert (below.project, below.refusal()) == (clone.project, "")
+
+
+def test_no_board_is_named_after_a_directory_from_which_other_clones_may_be_called_too(machine: Machine) -> None:
+    machine.clone("board")
+    (machine.directory / ".env").write_text("COMPOSE_FILE=board/docker-compose.yml")
+    above = machine.tidied(Clone(machine.directory))
+    assert "which is not the clone" in above.refusal()
 
 
 def test_an_upgraded_clone_is_led_to_the_board_of_the_earlier_release(machine: Machine) -> None:

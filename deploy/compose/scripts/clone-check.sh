@@ -7,6 +7,7 @@ numbered=board$BOARD_NUMBER
 owner_file=/board/clone
 project_file=/clone/projects/$numbered
 accept="docker compose run --rm clone-check accept"
+new_name="COMPOSE_PROJECT_NAME=board-$(date +%s)"
 # $PWD is only where Compose was called. The kernel knows the clone's real path, within its file system.
 clone=$(sed -n 's|^[^ ]* [^ ]* [^ ]* \([^ ]*\)/deploy /clone/deploy .*|\1|p' /proc/self/mountinfo | sed 's/\\040/ /g')
 
@@ -36,7 +37,7 @@ check_owner() {
     [ "$owner" = "$clone" ] || refuse \
         "The project $PROJECT is the board of the clone $owner, and this is $clone." \
         "If you have moved that clone here, run: $accept" \
-        "Otherwise do not run 'down' here, and put a new name into this clone's .env: COMPOSE_PROJECT_NAME=board-$(date +%s)" \
+        "Otherwise do not run 'down' here, and put a new name into this clone's .env: $new_name" \
         "If you have run 'up' or 'build' here, start the other clone with 'docker compose up --build --wait', to get its own code back."
 }
 
@@ -56,6 +57,17 @@ check_for_earlier_board() {
     fi
 }
 
+# A board that is named after another directory would be deleted by any clone whose `down --volumes` is called from there.
+check_directory() {
+    own_ending=$(echo "${clone##*/}" | tr A-Z a-z | tr -cd a-z0-9_-)
+    case $PROJECT in
+        *"$own_ending" | "$numbered-in-an-unknown-directory") ;;
+        *) refuse \
+            "The project $PROJECT is named after the current directory (PWD), which is not the clone $clone." \
+            "Call Compose in the clone's directory, or put a name into its .env: $new_name" ;;
+    esac
+}
+
 write() {
     if [ ! -e "$2" ] || [ "$(cat "$2")" != "$1" ]; then
         echo "$1" >"$2.new" && sync "$2.new" && mv "$2.new" "$2"
@@ -69,6 +81,7 @@ case "$*" in
             check_owner
         elif is_named_after_a_path; then
             check_for_earlier_board
+            check_directory
         fi
         ;;
     *) refuse "'$*' is not allowed; the only argument is 'accept'" ;;
