@@ -1,7 +1,7 @@
 """Keeps a board's files from the other users of the machine.
 
-New files are private through the umask. Existing ones are private because the directories above them are. The data directory alone
-does not suffice: it may be shared or belong to somebody else, and a symbolic link in it may lead elsewhere.
+New files are private through the umask. Existing ones are private because the directories above them are. The data directory
+alone does not suffice: it may be shared or belong to somebody else, and a symbolic link in it may lead elsewhere.
 """
 
 import os
