@@ -6,6 +6,7 @@ comments.
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
 
@@ -116,7 +117,7 @@ def test_a_board_serves_no_comments_of_an_article_that_no_service_vouches_for(
     known = write(others.article()["id"]).json()
     others.hold()
     unknown = write(others.article()["id"]).json()  # It could as well have been deleted since.
-    monkeypatch.setattr("comment.articles.mode.is_checking", lambda: True)
+    monkeypatch.setattr("comment.articles.mode", SimpleNamespace(is_checking=lambda: True))  # The policy stays public.
     for down, statuses in (({"article"}, [200, 503]), ({"article", "read-view"}, [503, 503])):
         others.down = down
         assert [Client().get(f"/v1/comments/{comment['id']}").status_code for comment in (known, unknown)] == statuses
