@@ -230,7 +230,7 @@ def test_services_that_time_out_delay_only_the_first_request(monkeypatch: pytest
     monkeypatch.setattr(articles, "CIRCUIT_OPEN_SECONDS", 3600)
     client = articles.Articles()
     request = Mock(side_effect=Unavailable("timed out"))
-    monkeypatch.setattr(client._neighbours, "get", request)
+    monkeypatch.setattr(articles.Neighbours, "get", staticmethod(request))
     monkeypatch.setattr(articles, "TIMEOUT_SECONDS", 0)
     for _ in range(3):
         assert client.readable([100], None) == {100}

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from enum import Enum, auto
 from typing import Any
 
-from board_rules.reading import mode
+from board_rules.reading import lag, mode
 from board_rules.reading.policy import UNRESTRICTED, Scope
 from django.conf import settings
 from rest_framework import status
@@ -25,8 +25,9 @@ from servicekit.rest.server import WEB_THREADS
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 
 log = logging.getLogger(__name__)
-# Two requests with this timeout still end before the web service's request to this service times out.
+# Both timeouts together still end before the web service's request to this service times out.
 TIMEOUT_SECONDS = 1.0
+READ_VIEW_TIMEOUT_SECONDS = lag.TIMEOUT_SECONDS + 0.25  # While the article service hangs, read-view may wait for it too.
 CIRCUIT_OPEN_SECONDS = 5.0  # A circuit breaker: after a timeout, a service gets no requests for this long.
 CACHE_ENTRIES_MAX = 10_000
 
@@ -66,7 +67,8 @@ class Articles:
     """The client that looks up `Access` to articles. `authorization` is the caller's Authorization header, or None."""
 
     def __init__(self) -> None:
-        self._neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)  # An HTTP client for the other services.
+        self._article = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)  # An HTTP client for each of the two services.
+        self._read_view = Neighbours(WEB_THREADS, READ_VIEW_TIMEOUT_SECONDS)
         self._breaker = CircuitBreaker(failures_max=1, open_seconds=CIRCUIT_OPEN_SECONDS, half_open=False)
         self._closed: dict[int, Access] = {}  # The last known access to articles that are not OPEN, for use during outages.
 
@@ -108,7 +110,7 @@ class Articles:
         Raises Unavailable if the caller would read the comments of an article that may be private, deleted or hidden.
         """
         ids = set(article_ids)
-        response = self._fetch(f"{settings.ARTICLE_URL}/v1/articles/access", ids, authorization)
+        response = self._fetch(self._article, f"{settings.ARTICLE_URL}/v1/articles/access", ids, authorization)
         access_by_id = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
         missing_ids = ids - access_by_id.keys()
         if not scope.sees_all:  # Some board is private to the caller, so nothing may be guessed from read-view or the cache.
@@ -118,7 +120,8 @@ class Articles:
             return access_by_id | {key: Access.GONE if key in deleted_ids else Access.PRIVATE for key in missing_ids}
         # Ask read-view about the missing articles. It needs the caller's credentials only if part of the site is private.
         view_authorization = None if scope.policy.is_public else authorization
-        view_response = self._fetch(f"{settings.READ_VIEW_URL}/v1/articles", missing_ids, view_authorization, view=SHORT)
+        view_url = f"{settings.READ_VIEW_URL}/v1/articles"
+        view_response = self._fetch(self._read_view, view_url, missing_ids, view_authorization, view=SHORT)
         if view_response is not None:
             # read-view reports hidden articles as deleted. An article that it has and the article service lacks is deleted too.
             stale_ids = [item["id"] for item in view_response["items"]] if response is not None else []
@@ -139,13 +142,15 @@ class Articles:
                 raise Unavailable("neither the article service nor read-view says whether these articles still exist")
         return access_by_id
 
-    def _fetch(self, url: str, ids: set[int], authorization: str | None, **query: str) -> dict[str, Any] | None:
+    def _fetch(
+        self, client: Neighbours, url: str, ids: set[int], authorization: str | None, **query: str
+    ) -> dict[str, Any] | None:
         """Return the response's body, or None if there are no ids or the service does not respond."""
         start_time = time.monotonic()
         if not ids or self._breaker.is_open(url):
             return None
         try:
-            return self._neighbours.get(url, authorization=authorization, ids=",".join(map(str, sorted(ids))), **query)
+            return client.get(url, authorization=authorization, ids=",".join(map(str, sorted(ids))), **query)
         except Unavailable as error:
             log.warning("the state of articles is not known first hand: %s", error)
             if time.monotonic() - start_time >= TIMEOUT_SECONDS:  # A quick failure delays nobody, so only timeouts count.
