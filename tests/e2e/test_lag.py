@@ -111,6 +111,8 @@ def test_withdrawn_texts_stay_away_while_their_owners_are_down(watch: Watch, wor
         assert watch.showing() == []
         with board.stopped("article"):
             watch.stays_away_until(watch.lists_unconfirmed, "the other posts without the article service")
+            comments = f"/v1/comments?article_id={watch.kept}"
+            watch.stays_away_until(lambda: watch.get(comments).ok, "the comments of an unchanged post")
         with board.origins_stopped():
             for name in ("read-view", "popular", "search", "notification"):
                 board.kill(name)  # Their successors know nothing of what these have confirmed.
@@ -118,3 +120,14 @@ def test_withdrawn_texts_stay_away_while_their_owners_are_down(watch: Watch, wor
             watch.stays_away_until(watch.lists_unconfirmed, "the other posts from a new process")
     watch.stays_away_until(watch.has_sent_everything, "the relays' backlog")
     board.wait_ready()
+
+
+@pytest.mark.full
+def test_a_post_without_comments_is_deleted_whole_while_valkey_hangs(own_board: EmbeddedBoard) -> None:
+    for name in ORIGINS:
+        own_board.kill(name)  # Their successors have never needed the service key.
+    own_board.wait_ready()
+    post_id = own_board.post("to be deleted", by=AUTHOR)["id"]
+    with own_board.stopped("valkey"):
+        own_board.made("article", "DELETE", f"articles/{post_id}", by=AUTHOR)
+    assert own_board.ask("article", "GET", f"articles/{post_id}").status_code == 404

@@ -22,6 +22,7 @@ REPUBLISH = "article.upkeep.republishing.PUBLISHER"
 # table, so that new posts are still listed within 2 s.
 PURGE_BLOCKING_SECONDS = 1.3
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
+SERVER_HOOKS = ["servicekit.rest.service_key.load"]  # A deletion needs this key, also while Valkey is down.
 READING_SCOPE = "article.audiences.scope"  # Tells ReadingMiddleware which boards a guest, a member or staff may read.
 # With "members", guests read nothing, and staff cannot change that. The other two values open a site until staff choose.
 _READERS = ("EVERYBODY", "PUBLIC", "MEMBERS")

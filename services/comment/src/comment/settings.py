@@ -18,4 +18,7 @@ REPUBLISH = "comment.upkeep.republishing.PUBLISHER"
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 READ_VIEW_URL = environment.url("READ_VIEW_URL", ("http", "https"), "http://127.0.0.1:8004")
 MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]  # Enforces who may read which board.
-SERVER_HOOKS = ["board_rules.reading.lease.follow"]  # Run at startup: keeps the cached copy of those read permissions current.
+SERVER_HOOKS = [
+    "board_rules.reading.lease.follow",  # Run at startup: keeps the cached copy of those read permissions current.
+    "servicekit.rest.service_key.load",  # The article service sends this key before it deletes a post.
+]

@@ -59,6 +59,11 @@ class _Stored:
 _stored = cache(_Stored)  # one instance for each Valkey URL
 
 
+def load() -> None:
+    """Read the key now, so that this process has it during an outage of Valkey. This is a function for SERVER_HOOKS."""
+    _stored(valkey_url()).read()
+
+
 def headers() -> dict[str, str]:
     """Return the headers that identify a request as a service's."""
     return {HEADER: _stored(valkey_url()).read()}
