@@ -52,6 +52,13 @@ def test_inherited_audience_stays_until_somebody_closes_the_site(database: Any, 
     assert policy() == ("members", False)
 
 
+def test_local_trial_of_an_earlier_release_closes_when_it_becomes_public(database: Any, settings: Any) -> None:
+    Site.objects.create(id=1, origin=Origin.INHERITED)
+    assert policy() == ("everybody", False)
+    settings.PUBLIC_URL = URL
+    assert policy() == ("members", False)
+
+
 @pytest.mark.full
 @pytest.mark.parametrize(("was_used", "expected"), [(True, ("everybody", "inherited")), (False, ("members", "default"))])
 def test_migrate_closes_only_a_database_that_was_never_used(tmp_path: Path, was_used: bool, expected: tuple[str, str]) -> None:

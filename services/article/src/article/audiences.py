@@ -92,6 +92,10 @@ def site_set(reading: str, *, by: "Caller") -> None:
 def store_environment() -> None:
     """Store the audience that the environment gives the site, so that a start without its variables publishes nothing."""
     site = Site.objects.first() or Site()
+    if site.origin == Origin.INHERITED and site.reading == EVERYBODY and not settings.PUBLIC_URL:
+        # An open local board of an earlier release is a trial, which must close if it becomes public.
+        Site.objects.filter(origin=Origin.INHERITED, reading=EVERYBODY).update(origin=Origin.DEFAULT)
+        site.refresh_from_db()
     if _site_audience(site.reading, site.origin) == site.reading:
         return
     with unit_of_work():

@@ -80,7 +80,6 @@ def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
 
 
 def _asks_for_audience() -> bool:
-    """A public board asks, unless its operator has chosen by a variable or a command, or it has had members before 2.0."""
-    sign_up = admission.stored()
-    is_decided = sign_up.is_chosen or sign_up.is_inherited or os.environ.get("BOARD_READING")
+    """A public board asks, unless its operator has chosen by a variable or a command."""
+    is_decided = admission.stored().is_chosen or os.environ.get("BOARD_READING")
     return bool(settings.PUBLIC_URL) and not is_decided
