@@ -83,6 +83,15 @@ def test_public_board_begins_closed_and_its_set_up_page_asks(
     assert (policy["site"], admission.mode()) == expected
 
 
+def test_closing_the_open_forum_of_the_set_up_ends_its_sign_up(guest: Visitor, policy: dict[str, Any], settings: Any) -> None:
+    settings.PUBLIC_URL = URL
+    admission.take_variable()
+    guest.get(set_up.new_link())
+    guest.post("/setup", name="olga", password=PASSWORD, audience="everybody")
+    assert guest.post("/mod/reading", PAGE, reading="members", mode="open").status == 303
+    assert (policy["site"], admission.mode()) == ("members", "invitation")
+
+
 def test_set_up_page_says_so_if_the_choice_is_not_saved(guest: Visitor, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*arguments: Any) -> None:
         raise Unavailable("the article service is down")

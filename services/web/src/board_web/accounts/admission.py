@@ -85,6 +85,14 @@ def set_mode(chosen: str) -> None:
         transaction.on_commit(stored)  # Refreshes the cache of `is_offered`.
 
 
+def open_with_the_site() -> None:
+    """Let anybody sign up for as long as everybody may read the site."""
+    with unit_of_work():
+        fields = {"mode": OPEN, "is_open_forum": True, "is_chosen": False, "is_inherited": False}
+        SignUpMode.objects.update_or_create(only=1, defaults=fields)
+        transaction.on_commit(stored)
+
+
 def end_open_sign_up() -> None:
     """Require invitations, unless somebody has explicitly chosen open sign-up."""
     with unit_of_work():
@@ -122,7 +130,8 @@ def take_variable(*, apps: Any = None, **signal: Any) -> None:
         SignUpMode.objects.update(variable="")
     elif not SignUpMode.objects.filter(variable=settings.SIGN_UP).exists():
         SignUpMode.objects.update_or_create(only=1, defaults={"mode": settings.SIGN_UP, "variable": settings.SIGN_UP, **_CHOSEN})
-    if settings.PUBLIC_URL and not stored().is_inherited:
+    row = stored()
+    if settings.PUBLIC_URL and not (row.is_inherited or row.is_open_forum):
         end_open_sign_up()
 
 

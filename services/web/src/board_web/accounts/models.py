@@ -197,6 +197,8 @@ class SignUpMode(models.Model):
     is_chosen = models.BooleanField(default=False, db_default=False)
     # Whether `mode` dates from a release before 2.0, and nobody has chosen since. A public address then leaves it as it is.
     is_inherited = models.BooleanField(default=False, db_default=False)
+    # Whether the set-up has made an open forum. A public address then leaves sign-up open, but closing the site ends it.
+    is_open_forum = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         db_table = "account_sign_up_mode"

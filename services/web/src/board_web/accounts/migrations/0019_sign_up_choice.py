@@ -23,5 +23,6 @@ class Migration(migrations.Migration):
     operations = [
         migrations.AddField("signupmode", "is_chosen", models.BooleanField(db_default=False, default=False)),
         migrations.AddField("signupmode", "is_inherited", models.BooleanField(db_default=False, default=False)),
+        migrations.AddField("signupmode", "is_open_forum", models.BooleanField(db_default=False, default=False)),
         migrations.RunPython(mark_inherited, migrations.RunPython.noop),
     ]

@@ -122,6 +122,9 @@ def save_audience(request: HttpRequest, user: User, audience: str, *, next_url: 
         form = AccessForm({})
         form.add_error(None, _("This choice could not be saved. Please save it again in a moment."))
         return form_page(request, "moderation/reading.html", form)
-    admission.set_mode(admission.OPEN if audience == EVERYBODY else admission.BY_INVITATION)
+    if audience == EVERYBODY:
+        admission.open_with_the_site()
+    else:
+        admission.set_mode(admission.BY_INVITATION)
     current.mark_saved(Step.ACCESS)
     return see_other(next_url)
