@@ -108,7 +108,8 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
     purge = Purge(layout, terminal, is_selective=is_job and not history.is_needed)
     purge.run()
     record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))  # True after deletions during this purge.
-    terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")
+    seconds = time.time() - history.tried_at
+    terminal.say(f"purged in {seconds:.0f} s: what was deleted or edited away before is erased, except in earlier backups")
     for line in purge.remains:  # The places that a purge cannot erase.
         terminal.say(f"not reached: {line}")
 
