@@ -92,7 +92,6 @@ def test_deleting_a_reported_post_erases_its_copy(visitor: NewVisitor, board: Em
     member.page.get_by_label("Reason").select_option("privacy")
     member.press("Report")
     card = staff.open("/mod").locator(".case", has_text=title)
-    card.get_by_role("button", name="More decisions").click()
     card.get_by_role("link", name="Delete").click()
     expect(staff.page.get_by_label("Erase the copies")).to_be_checked()
     staff.press("Delete")

@@ -182,3 +182,13 @@ def test_a_purge_erases_the_copies_of_what_staff_have_deleted_through_the_rest_a
     services.down.clear()
     erasing.erase_due(timezone.now())
     assert stored() == set() and not Report.objects.filter(is_open=True).exists()
+
+
+@pytest.mark.parametrize(("reason", "is_button"), [("privacy", True), ("abuse", False)])
+def test_a_report_of_personal_information_offers_delete_first(
+    staff: Visitor, member: Visitor, services: BoardServices, reason: str, is_button: bool
+) -> None:
+    report(member, services.article(content=NUMBER), reason)
+    html = staff.get("/mod").html
+    assert html.count("/delete") == 1
+    assert (html.index("/delete") < html.index("icon-eye-off")) == is_button
