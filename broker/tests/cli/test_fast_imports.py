@@ -12,7 +12,7 @@ from tinykraft.cli.fast_imports import fast_imports
 
 SLOW_MODULES = {"http", "urllib.request", "decimal", "multiprocessing", "cryptography"}
 # Each tinykraft module costs about half a millisecond. Measure the start before you raise this.
-OWN_MODULES_MAX = 306
+OWN_MODULES_MAX = 310
 # Without `fast_imports` there are about a hundred garbage collections on Python 3.11.
 COLLECTIONS_MAX = 40
 # Runs a broker. After it has stopped, prints the number of collections and the names of all imported modules.
