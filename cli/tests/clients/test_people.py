@@ -31,7 +31,8 @@ def test_registered_account_becomes_staff_only_on_explicit_request(tmp_path: Pat
     if not layout.paths.database_file(WEB).exists():  # Only a run of `./board test` has migrated databases to copy.
         migrate(layout, WEB, lambda: None)
     command = layout.manage("shell", "--command", SIGN_UP)
-    subprocess.run(command, cwd=WEB.directory, env=layout.service_env(WEB), check=True, capture_output=True)
+    without_article = layout.service_env(WEB) | {"READING_CHECKS": "off"}  # A sign-up asks whether the site is closed.
+    subprocess.run(command, cwd=WEB.directory, env=without_article, check=True, capture_output=True)
     with pytest.raises(CliError, match="--existing"):
         log_in(layout, "minji", staff=True)
     assert log_in(layout, "minji", staff=True, existing=True).keys() == log_in(layout, "minji").keys()
