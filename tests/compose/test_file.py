@@ -307,9 +307,11 @@ def test_the_last_releases_containers_keep_their_names_volumes_and_ports(clone: 
 
     assert after["name"] == before["name"]
     assert after["volumes"].items() >= before["volumes"].items()
+    # `secrets` only looked into this volume to tell a new board, and now secures every public one.
+    unneeded = {"secrets": {("broker-1", "/brokers/broker-1")}}
     for name, old in before["services"].items():
         new = after["services"][name]
-        assert volumes(new) >= volumes(old), name
+        assert volumes(new) >= volumes(old) - unneeded.get(name, set()), name
         assert new.get("ports") == old.get("ports"), name
 
 
