@@ -125,7 +125,7 @@ def test_withdrawn_texts_stay_away_while_their_owners_are_down(watch: Watch, wor
 @pytest.mark.full
 def test_a_post_without_comments_is_deleted_whole_while_valkey_hangs(own_board: EmbeddedBoard) -> None:
     for name in ORIGINS:
-        own_board.kill(name)  # Their successors have never needed the service key.
+        own_board.must("restart", name)  # Their successors have never needed the service key.
     own_board.wait_ready()
     post_id = own_board.post("to be deleted", by=AUTHOR)["id"]
     with own_board.stopped("valkey"):

@@ -1,4 +1,4 @@
-"""Adds what an OpenAPI document cannot express: a real picture to upload, and that `period` and `date` exclude each other."""
+"""Adds what OpenAPI cannot express: a picture must be one, an attachment must not, and `period` excludes `date`."""
 
 from typing import Any
 
@@ -11,6 +11,9 @@ def before_call(context: Any, case: schemathesis.Case, kwargs: dict[str, Any]) -
     is_upload = (case.method, case.path) == ("POST", "/v1/pictures")
     if is_upload and case.meta.generation.mode.is_positive:
         case.body = photo()
+    is_attachment = (case.method, case.path) == ("POST", "/v1/files")
+    if is_attachment and case.meta.generation.mode.is_positive and isinstance(case.body, bytes) and case.body:
+        case.body = b"text " + case.body  # Schemathesis generates pictures too.
     asks_for_period = case.path == "/v1/popular" and "period" in (case.query or {})
     if asks_for_period and case.meta.generation.mode.is_positive:
         case.query.pop("date", None)
