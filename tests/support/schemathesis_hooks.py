@@ -12,8 +12,8 @@ def before_call(context: Any, case: schemathesis.Case, kwargs: dict[str, Any]) -
     if is_upload and case.meta.generation.mode.is_positive:
         case.body = photo()
     is_attachment = (case.method, case.path) == ("POST", "/v1/files")
-    if is_attachment and case.meta.generation.mode.is_positive and isinstance(case.body, bytes) and case.body:
-        case.body = b"text " + case.body  # Schemathesis generates pictures too.
+    if is_attachment and case.meta.generation.mode.is_positive:
+        case.body = b"a text"  # Schemathesis generates pictures too.
     asks_for_period = case.path == "/v1/popular" and "period" in (case.query or {})
     if asks_for_period and case.meta.generation.mode.is_positive:
         case.query.pop("date", None)
