@@ -10,12 +10,13 @@ from servicekit.rest import etags
 from servicekit.rest.identity import Caller
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import NotFound, Unavailable
+from servicekit.rest.server import WEB_THREADS
 
 from article import selectors, services, writers
 from article.models import Article
 
 _BATCH_SECONDS = 2.0  # A batch ends early after this time, because each of its articles may wait for the comment service.
-_neighbours = Neighbours(1, timeout_seconds=2.0, as_service=True)  # A timeout ends before that of the web service's request.
+_neighbours = Neighbours(WEB_THREADS, timeout_seconds=2.0, as_service=True)  # It times out before web's request does.
 
 
 def article_remove(*, article_id: int, by: Caller, reason: str, if_match: str | None) -> None:
