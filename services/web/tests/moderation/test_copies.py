@@ -297,7 +297,7 @@ def test_reports_of_earlier_releases_can_be_shown_and_dismissed(staff: Visitor, 
         call_command("migrate", verbosity=0)
     assert all(words in staff.get("/mod").text for words in (INSULT, "of old", "Reports 1"))
     dismiss(staff, post)
-    assert "No reports" in staff.get("/mod").text and "No reports" in staff.get("/mod/closed").text
+    assert "No reports" in staff.get("/mod").text and "No copies" in staff.get("/mod/closed").text
     assert Report.objects.count() == 2 and not erasing.needs_purge()
 
 
