@@ -30,7 +30,6 @@ on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def received(database, monkeypatch: pytest.MonkeyPatch) -> list[Envelope]:
     """The events that a handler of `order.placed` has got. No other handler is registered."""
     monkeypatch.setattr(handling, "_handlers", {})
-    monkeypatch.setattr(handling, "_topics", set())
     events: list[Envelope] = []
     handles("order.placed", topic="orders")(events.append)
     return events

@@ -20,8 +20,8 @@ class ServiceConfig(AppConfig):
     when it is called. A dotted path also works. `manage.py check` reports a misspelt or invalid hook.
     """
 
-    worker_components: "Sequence[Callable[[], Component | None] | str]" = ()
-    """Factories of the threads that `manage.py worker` runs, such as the outbox relay. One that returns None adds no thread."""
+    worker_components: "Sequence[Callable[[], Component | Sequence[Component] | None] | str]" = ()
+    """Factories of the threads that `manage.py worker` runs, such as the outbox relay. Each returns one, a list, or None."""
 
     projection: "DocumentProjection | None" = None
     """The documents in Valkey that the worker builds from Kafka's events. It needs the app `servicekit.projections`."""

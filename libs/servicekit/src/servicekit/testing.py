@@ -1,13 +1,18 @@
-"""Helpers for a project's own tests: list the events that it has published, and deliver an event to its handlers.
+"""Helpers for a project's own tests: list the events that it has published, deliver one to its handlers, or run the worker.
 
-They need only the test's database, and no Kafka, Valkey or worker. They work in Django's `TestCase` and `TransactionTestCase`,
-and with pytest-django. Each event is encoded and decoded by the code that does so in production.
+Only `run_worker` needs a broker. All work in Django's `TestCase` and `TransactionTestCase`, and with pytest-django. Each event is
+encoded and decoded by the code that does so in production.
 """
 
 import itertools
+import os
+import threading
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from django.apps import apps
+from django.db import connections
+from django.test import override_settings
 from django.test.testcases import DatabaseOperationForbidden  # type: ignore[attr-defined]
 
 from servicekit.consuming.positions import Step
@@ -22,7 +27,7 @@ if TYPE_CHECKING:
     from servicekit.outbox.models import OutboxEvent
     from servicekit.outbox.publishing import NewEvent
 
-__all__ = ["MissingTransactionWarning", "deliver", "published"]
+__all__ = ["MissingTransactionWarning", "deliver", "published", "run_worker"]
 _offsets = itertools.count(1)
 
 
@@ -34,13 +39,15 @@ def published(event_type: str | None = None, *, topic: str | None = None, using:
 
     The `data` of a tombstone is None, and that of a bare payload is `bytes` unless it is a JSON object.
     """
-    rows = _rows_of_all_databases() if using is None else _rows(using)
+    rows = [row for alias in (_usable_outboxes() if using is None else [using]) for row in _rows(alias)]
     events = [_event_of(row) for row in rows if topic in (None, row.topic)]
     return [event for event in events if event_type in (None, event.type)]
 
 
-def deliver(event: "Envelope | NewEvent | Record") -> Envelope:
-    """Call the inbox's handlers for an event, in one transaction, as the worker does. Returns the event as they have got it.
+def deliver(event: "Envelope | NewEvent | Record", *, group: str | None = None) -> Envelope:
+    """Call the inbox's handlers for an event, as the worker does. Returns the event as they have got it.
+
+    Each consumer group gets it in a transaction of its own, in the order of their names. `group` selects one.
 
     A `NewEvent` gets a new id each time. An `Envelope` keeps its id, so a second delivery is a duplicate and calls no handler.
     An `Envelope` with a `dict` is sent whole. For a bare `dict`, pass a `NewEvent`. A `Record` is what another program has
@@ -50,18 +57,60 @@ def deliver(event: "Envelope | NewEvent | Record") -> Envelope:
     rolled back. Raises AssertionError if no handler takes this type on this topic, and ValueError or BadEvent for an event that
     `publish` refuses or that would become a dead letter.
     """
-    from servicekit.inbox.handling import make_inbox  # noqa: PLC0415
+    from servicekit.inbox.handling import declared_groups, make_inbox  # noqa: PLC0415
 
-    inbox, record = make_inbox(), _record_of(event)
+    record = _record_of(event)
+    record = replace(record, offset=record.offset or next(_offsets))
+    inboxes = [make_inbox(name) for name in ([group] if group else declared_groups())] or [make_inbox()]
+    # A group that does not read the topic is asked only for the event's type, which the error names.
+    event_type, delivered = "", None
+    for inbox in [inbox for inbox in inboxes if inbox.reads(record.topic)] or inboxes[:1]:
+        try:
+            envelope = inbox.decode_record(record)
+        except UnknownType as error:
+            event_type = error.type
+            continue
+        event_type = envelope.type
+        if inbox.reads(record.topic) and inbox.subscriptions_of(envelope, record.topic):
+            # A repeated step, as in the replay of a dead letter, needs no stored position.
+            inbox.apply(Step(record.topic, partition=0, expected=0, next=1, is_repeated=True), envelope)
+            delivered = envelope
+    if delivered is None:
+        raise _no_handler(event_type, record.topic)
+    return delivered
+
+
+def run_worker(bootstrap_servers: str, *, timeout: float = 60.0) -> None:
+    """Send the outbox to this broker, and run every group's handlers, until nothing is left to do.
+
+    It runs in the calling thread, and so in the test's transaction. Retries count as usual, but take no time, so an event that
+    keeps failing is a dead letter when this returns. Raises AssertionError if there is still work after `timeout` seconds.
+    """
+    stop = threading.Event()
+    timer = threading.Timer(timeout, stop.set)
+    timer.start()
     try:
-        envelope = inbox.decode_record(replace(record, offset=record.offset or next(_offsets)))
-    except UnknownType as error:
-        raise _no_handler(error.type, record.topic) from None
-    if not inbox.reads(record.topic) or not inbox.subscriptions_of(envelope, record.topic):
-        raise _no_handler(envelope.type, record.topic)
-    # A repeated step, as in the replay of a dead letter, needs no stored position.
-    inbox.apply(Step(record.topic, partition=0, expected=0, next=1, is_repeated=True), envelope)
-    return envelope
+        # The project's own login is for another cluster.
+        with override_settings(KAFKA_BOOTSTRAP_SERVERS=bootstrap_servers, KAFKA_OPTIONS={}, BOARD_KAFKA_CONFIG=os.devnull):
+            while _work_once(stop):
+                if stop.is_set():
+                    raise AssertionError(f"the worker is still busy after {timeout:g} s; do handlers publish without end?")
+    finally:
+        timer.cancel()
+
+
+def _work_once(stop: threading.Event) -> bool:
+    """Empty each outbox, and let the groups catch up. Return whether there was anything to do."""
+    sent_count, were_behind = 0, False
+    if apps.is_installed("servicekit.outbox"):
+        from servicekit.outbox.sending.relay import Relay  # noqa: PLC0415
+
+        sent_count = sum(Relay(using=alias).drain() for alias in _usable_outboxes())
+    if apps.is_installed("servicekit.inbox"):
+        from servicekit.inbox.catching_up import catch_up  # noqa: PLC0415
+
+        were_behind = catch_up(stop)
+    return sent_count > 0 or were_behind
 
 
 def _no_handler(event_type: str, topic: str) -> AssertionError:
@@ -71,18 +120,19 @@ def _no_handler(event_type: str, topic: str) -> AssertionError:
     )
 
 
-def _rows_of_all_databases() -> "list[OutboxEvent]":
+def _usable_outboxes() -> list[str]:
     """Skip the databases that are not in the test's `databases`, where it cannot have published, unless that leaves none."""
-    rows, refusals = [], []
+    aliases, refusals = [], []
     for alias in databases.aliases():
         try:
+            connections[alias].cursor().close()
             if not databases.is_presumed(alias) or databases.has_table(alias):
-                rows += _rows(alias)
+                aliases.append(alias)
         except DatabaseOperationForbidden as refusal:
             refusals.append(refusal)
     if len(refusals) == len(databases.aliases()):
         raise refusals[0]
-    return rows
+    return aliases
 
 
 def _rows(alias: str) -> "list[OutboxEvent]":

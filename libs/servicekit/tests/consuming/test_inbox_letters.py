@@ -33,7 +33,6 @@ def project(kafka, name, settings, monkeypatch):
     settings.KAFKA_BOOTSTRAP_SERVERS, settings.INBOX_GROUP = [kafka.bootstrap_servers], name
     settings.INBOX_RETRY_DELAYS, settings.INBOX_RETRY_LATER_SECONDS = [0, 0.05], 0.15
     monkeypatch.setattr(handling, "_handlers", {})
-    monkeypatch.setattr(handling, "_topics", set())
 
 
 def joined(name, **data):

@@ -27,7 +27,6 @@ def project(kafka, name, settings, monkeypatch):
     kafka.create(name, partitions=1)
     settings.KAFKA_BOOTSTRAP_SERVERS, settings.INBOX_GROUP = [kafka.bootstrap_servers], name
     monkeypatch.setattr(handling, "_handlers", {})
-    monkeypatch.setattr(handling, "_topics", set())
     handles("joined", topic=name)(lambda event: ClosedLetter.objects.create(pk=event.subject))
     kafka.send(name, joined("ada"), joined("bob"))
 

@@ -51,7 +51,6 @@ class Shop:
 def shop(kafka, name, settings, monkeypatch):
     settings.KAFKA_BOOTSTRAP_SERVERS, settings.INBOX_GROUP, settings.KAFKA_FETCH_WAIT_MS = kafka.bootstrap_servers, name, 20
     monkeypatch.setattr(handling, "_handlers", {})
-    monkeypatch.setattr(handling, "_topics", set())
     kafka.create(name, partitions=2)
     shop = Shop(kafka, name)
     handles("placed", topic=name)(shop.handle)
@@ -70,14 +69,13 @@ def command(*arguments):
 @pytest.mark.parametrize(
     ("start", "expected"),
     [
-        (None, [0, 1, 2, 3, 4, 10]),
         ("earliest", [0, 1, 2, 3, 4, 10]),
         ("committed", [3, 4, 10]),
         (NOON + timedelta(minutes=90), [2, 3, 4]),
         ((NOON + timedelta(hours=4)).isoformat(), [4]),
         ("Latest", []),
     ],
-    ids=["default", "earliest", "committed", "datetime", "text", "latest"],
+    ids=["earliest", "committed", "datetime", "text", "latest"],
 )
 def test_the_setting_says_where_a_new_topic_begins(shop, running, settings, caplog, start, expected):
     settings.INBOX_START = start
@@ -85,8 +83,20 @@ def test_the_setting_says_where_a_new_topic_begins(shop, running, settings, capl
     with running(make_consumer()):
         shop.wait_for(5, 1)
     assert sorted(shop.handled) == expected
-    assert (f"replaces the committed offsets of the group {shop.topic}: {shop.topic}-0 at 3." in caplog.text) == (start is None)
     assert (f"has no committed offset in {shop.topic}-1," in caplog.text) == (start == "committed")
+
+
+@on_sqlite
+def test_committed_offsets_without_a_position_are_refused_and_stay(shop, running, settings):
+    shop.kafka.commit(shop.topic, {(shop.topic, 0): 3})
+    with running(consumer := make_consumer()):
+        wait_until(lambda: "Set INBOX_START" in (consumer.problem() or ""), "the refusal")
+    assert f"has committed offsets ({shop.topic}-0 at 3)" in consumer.problem()
+    assert (shop.handled, shop.positions(), shop.kafka.committed(shop.topic)) == ([], [], {(shop.topic, 0): 3})
+    settings.INBOX_START = {shop.topic: "committed"}
+    with running(make_consumer()):
+        shop.wait_for(5, 1)
+    assert sorted(shop.handled) == [3, 4, 10]
 
 
 def test_latest_skips_nothing_that_comes_after_the_first_start(shop, running, settings):
@@ -112,7 +122,9 @@ def test_latest_skips_nothing_that_comes_after_the_first_start(shop, running, se
 @pytest.mark.parametrize("form", ["{}-later", "^{}-l.*"])
 def test_latest_skips_nothing_of_a_topic_that_appears_while_the_worker_is_down(shop, form):
     def start():
-        store = starting.StartingPositions(shop.kafka.bootstrap_servers, shop.topic, [form.format(shop.topic)], "latest")
+        store = starting.StartingPositions(
+            handling.make_inbox().store, shop.kafka.bootstrap_servers, [form.format(shop.topic)], "latest"
+        )
         store.adopt()
         return store
 
@@ -131,21 +143,24 @@ def test_latest_holds_for_the_other_partitions_if_one_is_moved_before_the_first_
 
 
 @on_sqlite
-@pytest.mark.parametrize("start", ["committed", "latest", NOON], ids=["committed", "latest", "time"])
+@pytest.mark.parametrize("start", ["committed", "latest", NOON, None], ids=["committed", "latest", "time", "default"])
 def test_no_position_is_stored_while_the_start_is_unknown(monkeypatch, start):
     monkeypatch.setattr(topics, "TIMEOUT_SECONDS", 0.1)
     monkeypatch.setattr(starting, "COMMITTED_TIMEOUT_SECONDS", 0.1)
-    store = starting.StartingPositions("127.0.0.1:9", "shop", ["orders"], start)
+    store = starting.StartingPositions(handling.Inbox({}).store, "127.0.0.1:9", ["orders"], start)
     with pytest.raises(DependencyDown, match="no broker tells the offsets for INBOX_START"):
         store.adopt() if start == "latest" else store.begin([("orders", 0)])
     assert not ConsumedPosition.objects.exists()
 
 
 @on_sqlite
-@pytest.mark.parametrize(("start", "message"), [("newest", "it must be earliest, committed, latest"), ("2999-01-01", "future")])
+@pytest.mark.parametrize(
+    ("start", "message"),
+    [("newest", "it must be earliest, committed, latest"), ("2999-01-01", "future"), ({"shp": "latest"}, "names shp")],
+)
 def test_a_wrong_setting_is_refused(shop, settings, start, message):
     settings.INBOX_START = start
-    with pytest.raises(ImproperlyConfigured, match=f"INBOX_START: .*{message}"):
+    with pytest.raises(ImproperlyConfigured, match=f"INBOX_START.*{message}"):
         make_consumer()
 
 

@@ -135,7 +135,7 @@ class Shop:
             self.handled.append((event.topic, event.subject))
 
         inbox = Inbox({"placed": [handle]})
-        inbox.store = StartingPositions(self._broker.servers, "shop", self._topics, self._start)
+        inbox.store = StartingPositions(inbox.store, self._broker.servers, self._topics, self._start)
         return GroupConsumer(self._broker.servers, "shop", self._topics, inbox, QUICK_CLIENT)
 
     def wait_for(self, **expected):

@@ -11,6 +11,7 @@ import json
 import threading
 import time
 from collections.abc import Iterator
+from unittest.mock import Mock, call
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
@@ -21,6 +22,7 @@ from servicekit.consuming.failures import DEAD_IN_A_ROW_MAX
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.correlation import current_id
 from servicekit.envelope import Envelope, encode, parse_object
+from servicekit.telemetry import metrics
 from waiting import wait_until
 
 
@@ -228,7 +230,8 @@ def test_invalid_record_becomes_a_dead_letter_and_consuming_continues(
 
 @pytest.mark.ci
 @pytest.mark.usefixtures("prompt_commits")
-def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consumer, running) -> None:
+def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consumer, running, monkeypatch) -> None:
+    monkeypatch.setattr(metrics, "recorder", Mock())
     good = History("100").create()
     unknown = {**json.loads(encode(good)), "type": "article.pinned", "data": {"anything": 1}}
     for _ in range(DEAD_IN_A_ROW_MAX + 5):
@@ -237,7 +240,8 @@ def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consu
     with running(consumer):
         wait_until(lambda: diary.events("100") == [good.id], "the good event")
         wait_until(lambda: kafka.committed(name) == kafka.ends(topic), "offsets committed")
-    assert consumer.skipped_unknown == DEAD_IN_A_ROW_MAX + 5
+    skip = call("board_skipped_events_total", (name, topic, "article.pinned"), 1)
+    assert metrics.recorder.count.call_args_list.count(skip) == DEAD_IN_A_ROW_MAX + 5
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 

@@ -16,7 +16,6 @@ GUIDE = Path(__file__).resolve().parents[4] / "docs/inbox.md"
 @pytest.fixture(autouse=True)
 def no_consumers(monkeypatch):
     monkeypatch.setattr(handling, "_handlers", {})
-    monkeypatch.setattr(handling, "_topics", set())
     monkeypatch.setattr(decoders, "_decoders", {})
 
 

@@ -60,7 +60,7 @@ class Shop:
 
     @property
     def inbox(self):
-        return BatchInbox(handling._handlers, handling._topics)
+        return BatchInbox(handling._handlers, handling.make_inbox().topics)
 
     def on(self, handler, topic="people"):
         handles("joined", topic=topic)(handler)
@@ -79,7 +79,6 @@ class Shop:
 @pytest.fixture(params=[False, True], ids=["singly", "in batches"])
 def shop(request, monkeypatch):
     monkeypatch.setattr(handling, "_handlers", {})
-    monkeypatch.setattr(handling, "_topics", set())
     return Shop(request.param)
 
 
@@ -176,16 +175,27 @@ def test_a_failed_on_commit_callback_costs_no_other_event_of_its_batch(shop, cap
                 raise ValueError("this address is refused")
 
         transaction.on_commit(send_receipt, robust=is_robust)
+        transaction.on_commit(lambda: called.append(f"later {event.subject}"))
         with suppress(LookupError), transaction.atomic():
             transaction.on_commit(lambda: called.append("rolled back"))
             raise LookupError
 
     shop.on(register)
-    shop.on(lambda event: transaction.on_commit(lambda: called.append(f"later {event.subject}")))
+    shop.on(lambda event: transaction.on_commit(lambda: called.append("other")))
     events = [replace(joined(name), topic="people") for name in ("ada", "bob", "eve")]
     shop.inbox.apply_all([Step("people", 0, shop.position(), 3)], events)
     later_of_bob = ["later bob"] if is_robust else []  # As in any transaction of Django.
-    assert called == ["receipt ada", "later ada", "receipt bob", *later_of_bob, "receipt eve", "later eve"]
+    assert called == [
+        "receipt ada",
+        "later ada",
+        "other",
+        "receipt bob",
+        *later_of_bob,
+        "other",
+        "receipt eve",
+        "later eve",
+        "other",
+    ]
     assert [event.id in caplog.text for event in events] == [False, not is_robust, False]
     assert shop.position() == 3
 

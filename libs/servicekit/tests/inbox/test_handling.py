@@ -200,19 +200,16 @@ def test_an_id_is_unique_only_within_its_source() -> None:
 
 def test_handlers_are_registered_by_type_and_topic(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(handling, "_handlers", {})
-    monkeypatch.setattr(handling, "_topics", set())
-    assert make_consumer() is None
+    assert handling.make_consumers() == []
     with pytest.raises(ValueError, match=r"the topic of order\.placed is missing"):
         handles("order.placed")(pack)
-    assert make_consumer() is None
+    assert handling.make_consumers() == []
     assert handles("order.placed", topic="orders")(pack) is pack
-    consumer = make_consumer()
-    assert consumer is not None
+    (consumer,) = handling.make_consumers()
     assert consumer.name == "consumer of sample_service-inbox"
 
 
 def test_consumer_needs_all_topics_only_with_the_setting(monkeypatch: pytest.MonkeyPatch, settings) -> None:
-    monkeypatch.setattr(handling, "_topics", {"orders"})
     monkeypatch.setattr(handling, "GroupConsumer", lambda *_, needs_all_topics, **__: needs_all_topics)
     assert make_consumer() is True
     del settings.INBOX_NEEDS_ALL_TOPICS

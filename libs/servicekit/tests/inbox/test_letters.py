@@ -68,7 +68,6 @@ def kafka(monkeypatch: pytest.MonkeyPatch, database: Any) -> Kafka:
     monkeypatch.setattr(letters, "closing_consumer", closing)
     monkeypatch.setattr(letters, "time", SimpleNamespace(monotonic=lambda: made.now))
     monkeypatch.setattr(handling, "_handlers", {})
-    monkeypatch.setattr(handling, "_topics", set())
     handles("order.placed", topic="^ord")(made.handled.append)  # `^ord` is a pattern of topics.
     ConsumedPosition.objects.create(topic="orders", partition=2, next=20)
     return made
@@ -102,6 +101,7 @@ def test_a_replay_reads_a_large_event_from_its_topic_and_leaves_the_position(
 def test_a_letter_that_no_handler_takes_from_its_topic_stays_open(kafka: Kafka) -> None:
     handling._handlers.clear()
     handles("order.placed", topic="others")(kafka.handled.append)
+    handles("order.paid", topic="orders")(kafka.handled.append)
     with pytest.raises(CommandError, match="failed again and stay open: 1"):
         kafka.command("--replay", "orders:2:17")
     assert (

@@ -22,7 +22,6 @@ from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import Envelope, NewerVersion
 from servicekit.inbox.handling import Handler, make_inbox
 from servicekit.inbox.outages import guarded
-from servicekit.inbox.positions import TablePositions
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.project import bootstrap_servers
 from servicekit.runtime.valkey_errors import raise_unless_outage
@@ -40,7 +39,7 @@ Versions = dict[str | int, int]  # By a text's key (an article or a comment, suc
 @cache
 def handlers() -> dict[str, Handler]:
     """Return the handler in `consumers` for each type of event. Those of other apps may not be safe to call again."""
-    inbox = make_inbox()
+    inbox = make_inbox(consumers.group.name)
     return {
         event_type: subscription.handler
         for event_type in CATALOG
@@ -87,7 +86,7 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
         survey = Filling(_LogReader(lambda event: record_version(in_log, event)), lambda done, total: progress(done, 2 * total))
         survey.run(servers, TOPICS)  # Each pass is half of the progress. `coverages` then says which partitions are complete.
         # Fail if the log lacks part of the state or, without a republish, ends before the offsets that the worker has stored.
-        require_complete(servers, survey.coverages, None if is_republished else TablePositions())
+        require_complete(servers, survey.coverages, None if is_republished else make_inbox(consumers.group.name).store)
         rewind(row_versions, in_log, forgets_members=is_republished)
 
         def after_each_read(done: int, total: int) -> None:

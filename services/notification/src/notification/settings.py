@@ -8,6 +8,7 @@ WSGI_APPLICATION = "notification.wsgi.application"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.inbox", "notification"]
 DATABASES = {"default": environment.database()}
 INBOX_GROUP = GROUP = "notification"  # The Kafka consumer group. The inbox is a consumer with its offsets in the database.
+INBOX_START = "earliest"  # The rows come from the log, so a new database reads all of it, whatever the group has committed.
 INBOX_IN_BATCHES = True  # Handle all events of a poll in one transaction.
 # The handlers need only the database, so long retry delays would fix nothing and would hold up other notifications.
 INBOX_RETRY_DELAYS = (0.1, 0.2)

@@ -34,6 +34,7 @@ from servicekit.consuming.progress import ReadingProgress
 from servicekit.consuming.records import decoder_of, partition_of
 from servicekit.consuming.redundant import RedundantRecords, header_of
 from servicekit.consuming.retries import RetryLater
+from servicekit.consuming.skipped_types import SkippedTypes
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion
 from servicekit.runtime import crash_points
@@ -81,7 +82,7 @@ class RecordProcessor:
         self._assignment, self._progress, self._failed, self._redundant = assignment, progress, failed, redundant
         self._decode = decoder_of(projection)
         self._takes_batches = isinstance(projection, TakesBatches)
-        self.skipped_unknown = 0  # Counts the records whose type has no handler.
+        self._skipped = SkippedTypes(group)
 
     def process(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
         """Process the messages. Each run of redundant records (republished copies of applied ones) is skipped in one write."""
@@ -157,7 +158,7 @@ class RecordProcessor:
             else:
                 raise
         else:
-            self.skipped_unknown += len(batch.skipped)
+            self._skipped.note(batch.skipped)
             if batch.envelopes:
                 self._failed.note_success()
             self._advance(steps)

@@ -21,7 +21,7 @@ from servicekit.consuming.commits import OffsetCommits
 from servicekit.consuming.continuity import Continuity, StartsOver, offsets_of
 from servicekit.consuming.failures import FailedRecords
 from servicekit.consuming.overlap import Overlap
-from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Projection, Step
+from servicekit.consuming.positions import DependencyDown, Partition, PositionMoved, Projection, StartRefused, Step
 from servicekit.consuming.progress import FROZEN_SECONDS, ReadingProgress
 from servicekit.consuming.records import partition_of
 
@@ -80,9 +80,9 @@ class Assignment:
             positions = self._projection.store.begin(wanted)
             self._overlap.load(positions)
             self._commits.add_urgent(positions)
-        except DependencyDown as error:
+        except (DependencyDown, StartRefused) as error:
             log.warning("no positions: %s", error)
-            # The assignment has to be accepted anyway. `check` then drops what was read, and the consumer waits for the store.
+            # The assignment has to be accepted anyway. `check` then drops what was read, and the consumer asks the store again.
             self._has_placeholders = True
             positions = dict.fromkeys(wanted, 0)
         offsets = self._overlap.resume(positions)

@@ -33,11 +33,11 @@ class TakesBatches(Protocol):
 
 @dataclass
 class Batch:
-    """The leading records of a poll, the `last` one of each partition, and the `skipped` ones, whose types have no handler."""
+    """The leading records of a poll, the `last` one of each partition, and the `skipped` ones with their types."""
 
     last: dict[Partition, Message] = field(default_factory=dict)
     envelopes: list[Envelope] = field(default_factory=list)
-    skipped: list[Message] = field(default_factory=list)
+    skipped: list[tuple[Message, str]] = field(default_factory=list)  # No handler takes these types.
 
     def __len__(self) -> int:
         return len(self.envelopes) + len(self.skipped)
@@ -69,8 +69,8 @@ def leading_batch(
             break
         try:
             batch.envelopes.append(decode(record))
-        except UnknownType:
-            batch.skipped.append(message)
+        except UnknownType as unknown:
+            batch.skipped.append((message, unknown.type))
         except Exception:
             if is_first:
                 raise

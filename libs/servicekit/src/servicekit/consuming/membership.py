@@ -42,9 +42,9 @@ class Membership:
         self._subscribed = self._topics
 
     @contextmanager
-    def join(self, stop: threading.Event, **callbacks: Any) -> Iterator[Consumer]:
+    def join(self, stop: threading.Event, client_id: str, callbacks: Mapping[str, Any]) -> Iterator[Consumer]:
         """Yield a new client that has subscribed to the topics. It leaves the group when the block ends."""
-        settings = self._client_settings(callbacks)
+        settings = self._client_settings(client_id, callbacks)
         consumer = Consumer(failover.with_failover(settings))
         self._assignment.reset()
         try:
@@ -55,13 +55,13 @@ class Membership:
         finally:
             close_consumer(consumer, is_static="group.instance.id" in settings)
 
-    def _client_settings(self, callbacks: Mapping[str, Any]) -> dict[str, Any]:
+    def _client_settings(self, client_id: str, callbacks: Mapping[str, Any]) -> dict[str, Any]:
         options = {"bootstrap.servers": self._bootstrap_servers, **kafka_options()}
         overrides = {**self._overrides, **kafka_config.for_consumer()}
         settings = {
             **options,
             "group.id": self._group,
-            "client.id": self._group,
+            "client.id": client_id,
             "enable.auto.commit": False,
             "enable.partition.eof": True,
             **self._protocol.choose(options | overrides),

@@ -117,6 +117,14 @@ class Rewinds(Protocol):
         """Return the offset from which to read again. `offset_at` finds the first record from a time on."""
 
 
+@runtime_checkable
+class NamesClient(Protocol):
+    """An optional interface of `Positions` that chooses the consumer's `client.id`, which is otherwise the group's name."""
+
+    def client_id(self) -> str:
+        """Return the id. The consumer calls this after `adopt`."""
+
+
 class PositionMoved(Exception):
     """The stored position is not the one that the consumer expected, so the consumer seeks to it and continues from there.
 
@@ -143,6 +151,10 @@ class StoreBroken(Exception):
 
     No event is at fault, so none becomes a dead letter. The consumer stops, because a write may have happened in part.
     """
+
+
+class StartRefused(Exception):
+    """Reading could lose or repeat events, so the consumer stops until somebody has decided. The message says how."""
 
 
 class DependencyDown(Exception):

@@ -176,7 +176,7 @@ class Filling:
         else:
             self._advance(steps, positions)
             self._result.records += len(batch)
-            for message in batch.skipped:
+            for message, _ in batch.skipped:
                 self.coverages[partition_of(message)].take(message)
             if batch.envelopes:
                 self._failed_in_a_row = 0

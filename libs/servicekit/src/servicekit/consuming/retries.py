@@ -48,11 +48,12 @@ class RetryPolicy:
 
     `delays` has the seconds to wait before each retry of a failed event. `later_seconds` limits how long `RetryLater` may
     postpone one event in all. The default suits a projection that depends on nothing but its store, because an outage of the
-    store is waited out and uses up no retries.
+    store is waited out and uses up no retries. Without `waits`, which is for tests, each delay counts but takes no time.
     """
 
     delays: Sequence[float] = (0.1, 0.2)
     later_seconds: float = 3600.0
+    waits: bool = True
 
 
 @dataclass
@@ -94,7 +95,8 @@ class Retries:
             # The error's message stays out, because /readyz shows this text and the message may quote personal data.
             where = f"{partition[0]}-{partition[1]} at offset {message.offset()}"
             description = f"{where} waits for try {self.count(partition) + 1} after {type(error).__name__}"
-            self.waiting[partition] = Waiting(message, time.monotonic() + delay, description)
+            due = time.monotonic() + (delay if self._policy.waits else 0)
+            self.waiting[partition] = Waiting(message, due, description)
         return delay
 
     def _fail(self, tries: _Tries) -> float | None:

@@ -13,7 +13,7 @@ went back, `applying` processes the records, `failures` retries them or sends de
 import logging
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
@@ -28,7 +28,16 @@ from servicekit.consuming.failures import FailedRecords, TooManyDeadLetters
 from servicekit.consuming.group_protocol import JoinRefused
 from servicekit.consuming.membership import Membership
 from servicekit.consuming.overlap import Overlap
-from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Projection, StoreBroken
+from servicekit.consuming.positions import (
+    DependencyDown,
+    NamesClient,
+    NewerShape,
+    Partition,
+    PositionMoved,
+    Projection,
+    StartRefused,
+    StoreBroken,
+)
 from servicekit.consuming.progress import ReadingProgress, known_ends
 from servicekit.consuming.redundant import RedundantRecords
 from servicekit.consuming.retries import Retries, RetryPolicy
@@ -105,8 +114,8 @@ class GroupConsumer:
         """Consume until `stop` is set. After a temporary error, leave the group and join it again with backoff."""
         while not stop.is_set():
             try:
-                self._consume(stop)
-            except (TooManyDeadLetters, NewerVersion, NewerShape, StoreBroken) as error:
+                self.consume(stop)
+            except (TooManyDeadLetters, NewerVersion, NewerShape, StartRefused, StoreBroken) as error:
                 self._problem = str(error)
                 log.critical("%s", error, exc_info=isinstance(error, StoreBroken))
                 stop.wait()
@@ -115,12 +124,15 @@ class GroupConsumer:
                 log_failure(log, error, "%s restarts", self.name)
                 stop.wait(self._back_off())
 
-    def _consume(self, stop: threading.Event) -> None:
-        """Join the group with a new client, and poll until the worker stops or another client is needed."""
+    def consume(self, stop: threading.Event, is_done: Callable[[], bool] = lambda: False) -> None:
+        """Join the group with a new client, and poll until `stop` is set, `is_done`, or another client is needed."""
         # Check the store before joining. Without it, this member would only hold partitions that another one could read.
-        self._projection.store.adopt()
-        with self._membership.join(stop, on_commit=self._commits.on_commit, error_cb=self._assignment.on_error) as consumer:
-            while not stop.is_set() and not self._needs_new_client():
+        store = self._projection.store
+        store.adopt()
+        client_id = store.client_id() if isinstance(store, NamesClient) else self._group
+        callbacks = {"on_commit": self._commits.on_commit, "error_cb": self._assignment.on_error}
+        with self._membership.join(stop, client_id, callbacks) as consumer:
+            while not stop.is_set() and not is_done() and not self._needs_new_client():
                 self._membership.check_topics(consumer, stop)
                 self._poll_once(consumer, stop)
 
@@ -190,15 +202,6 @@ class GroupConsumer:
     def _back_off(self) -> float:
         self._errors_in_a_row += 1
         return BACK_OFF_SECONDS[min(self._errors_in_a_row, len(BACK_OFF_SECONDS)) - 1]
-
-    @property
-    def skipped_unknown(self) -> int:
-        """The number of records that were skipped because their type has no handler."""
-        return self._records.skipped_unknown
-
-    @skipped_unknown.setter
-    def skipped_unknown(self, count: int) -> None:
-        self._records.skipped_unknown = count
 
     def subscription(self) -> tuple[str, Sequence[str]]:
         """Return the group and its topics, for the worker's check of ACLs."""

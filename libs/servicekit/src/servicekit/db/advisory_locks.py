@@ -3,11 +3,12 @@
 import hashlib
 from collections.abc import Iterable
 
-from django.db import connection
+from django.db import DEFAULT_DB_ALIAS, connections
 
 
-def lock(names: Iterable[str], *, shared: bool = False) -> None:
+def lock(names: Iterable[str], *, shared: bool = False, using: str = DEFAULT_DB_ALIAS) -> None:
     """Wait for the locks with these names. They are hashed to 64-bit keys and sorted, so two calls cannot deadlock."""
+    connection = connections[using]
     if connection.vendor != "postgresql":
         return
     keys = sorted({int.from_bytes(hashlib.blake2b(name.encode(), digest_size=8).digest(), signed=True) for name in names})

@@ -2,7 +2,11 @@
 
 import asyncio
 import inspect
+import traceback
 from collections.abc import Callable
+from copy import deepcopy
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from asgiref.sync import async_to_sync
@@ -13,6 +17,7 @@ from servicekit.inbox.models import database
 
 Handler = Callable[[Envelope], Any]
 SAVEPOINT_ADVICE = "To catch a database error, put the statement into a `with transaction.atomic():` inside the `try`"
+_NOTE = "in the handler "
 _GENERATOR = "is a generator, whose body would never run. Remove its `yield`"
 _CLOSED = "closed the database connection, which rolled its transaction back. Leave closing and reconnecting to the inbox"
 
@@ -27,10 +32,35 @@ def check_handler(handler: Handler) -> None:
         raise TypeError(f"a handler must be callable, found {handler!r}")
     for function in (handler, type(handler).__call__):
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError(f"the handler {_name(handler)} {_GENERATOR}")
+            raise TypeError(f"the handler {name_of(handler)} {_GENERATOR}")
+
+
+def copies(envelope: Envelope, count: int) -> list[Envelope]:
+    """Return the event `count` times, so that a handler which changes its data changes nothing for the next one."""
+    others = [replace(envelope, data=deepcopy(envelope.data), headers=dict(envelope.headers)) for _ in range(count - 1)]
+    return [*others, envelope][:count]
 
 
 def call(handler: Handler, envelope: Envelope) -> None:
+    """Run the handler as `_run` does. An exception gets the handler's name as `inbox_handler`, and a note with its line."""
+    try:
+        _run(handler, envelope)
+    except Exception as error:
+        # Writing to `__dict__` also works for a frozen dataclass, and replaces the note if one exception is raised repeatedly.
+        notes = [note for note in getattr(error, "__notes__", ()) if not note.startswith(_NOTE)]
+        note = f"{_NOTE}{name_of(handler)}{_line(handler, error)}"
+        vars(error).update(inbox_handler=name_of(handler), __notes__=[*notes, note])
+        raise
+
+
+def _line(handler: Handler, error: Exception) -> str:
+    """Describe the last line in the handler's own file that led to the error, if there is one."""
+    code = getattr(_function(handler), "__code__", None)
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if code and frame.filename == code.co_filename]
+    return f", at {frames[-1].filename}:{frames[-1].lineno}" if frames else ""
+
+
+def _run(handler: Handler, envelope: Envelope) -> None:
     """Run the handler to its end, even if it is async. The handler's own exceptions propagate.
 
     Raises HandlerFailed if it exits or is cancelled, returns a generator, closes the database connection, or leaves its
@@ -45,20 +75,20 @@ def call(handler: Handler, envelope: Envelope) -> None:
             result = async_to_sync(_resolve)(result)
     except (SystemExit, asyncio.CancelledError) as error:
         # These do not derive from `Exception`, and would end the worker at the same event after every restart.
-        raise HandlerFailed(f"the handler {_name(handler)} ended with {error!r}") from error
+        raise HandlerFailed(f"the handler {name_of(handler)} ended with {error!r}") from error
     except Error as error:
         # A query on a connection that the handler has closed looks like an outage, which would be waited out forever.
         if connection.closed_in_transaction:
-            raise HandlerFailed(f"the handler {_name(handler)} {_CLOSED}") from error
+            raise HandlerFailed(f"the handler {name_of(handler)} {_CLOSED}") from error
         raise
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise HandlerFailed(f"the handler {_name(handler)} {_GENERATOR}")
+        raise HandlerFailed(f"the handler {name_of(handler)} {_GENERATOR}")
     if connection.closed_in_transaction:
-        raise HandlerFailed(f"the handler {_name(handler)} {_CLOSED}")
+        raise HandlerFailed(f"the handler {name_of(handler)} {_CLOSED}")
     if connection.needs_rollback:
         # Django would roll back at the end of the transaction without raising anything.
         raise HandlerFailed(
-            f"the handler {_name(handler)} returned, but left its transaction marked for rollback. {SAVEPOINT_ADVICE}"
+            f"the handler {name_of(handler)} returned, but left its transaction marked for rollback. {SAVEPOINT_ADVICE}"
         ) from getattr(connection, "rollback_exc", None)
 
 
@@ -68,5 +98,17 @@ async def _resolve(result: Any) -> Any:
     return result
 
 
-def _name(handler: Handler) -> str:
-    return f"{handler.__module__}.{handler.__qualname__}" if inspect.isfunction(handler) else repr(handler)
+def name_of(handler: Handler) -> str:
+    """Return the handler's dotted name, which is the same in every process."""
+    function = _function(handler)
+    return f"{function.__module__}.{function.__qualname__}"
+
+
+def _function(handler: Handler) -> Handler:
+    """Return the function behind decorators, a partial or a callable object."""
+    function: Handler = inspect.unwrap(handler)
+    if isinstance(function, partial):
+        return _function(function.func)
+    if hasattr(function, "__qualname__") and hasattr(function, "__module__"):
+        return function
+    return type(function).__call__

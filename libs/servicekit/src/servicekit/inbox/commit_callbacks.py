@@ -1,12 +1,12 @@
-"""Keeps the `transaction.on_commit()` callbacks of events apart while the events share one database transaction.
+"""Keeps the `transaction.on_commit()` callbacks of handlers apart while the handlers share one database transaction.
 
-Django has one list of callbacks for a transaction, and skips the rest of it when one raises an exception. Here each event has a
-list of its own, so a failure skips only later callbacks of the same event.
+Django has one list of callbacks for a transaction, and skips the rest of it when one raises an exception. Here each call of a
+handler has a list of its own, so a failure skips only later callbacks of that call. They run in its context variables.
 """
 
 import logging
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Sequence
+from contextvars import Context
 from typing import Any
 
 from django.db import connections
@@ -24,23 +24,21 @@ class CommitCallbacks:
         self._connection = connections[alias]
         # Inside a test's transaction nothing commits, and the test may capture the callbacks. So they are left to Django there.
         self._is_outermost = not self._connection.in_atomic_block
-        # Each entry has the events for which callbacks were registered, and Django's own records of those callbacks.
-        self._collected: list[tuple[tuple[Envelope, ...], list[Any]]] = []
+        # Each entry has the events for which callbacks were registered, a context, and Django's own records of those callbacks.
+        self._collected: list[tuple[Sequence[Envelope], Context, list[Any]]] = []
 
-    @contextmanager
-    def collect(self, *envelopes: Envelope) -> Iterator[None]:
-        """Take the callbacks that the block registers away from Django, and keep them as those of `envelopes`."""
-        yield
+    def collect(self, envelopes: Sequence[Envelope], context: Context) -> None:
+        """Take the callbacks that were registered since the last call away from Django, and keep them as those of `envelopes`."""
         if self._is_outermost and self._connection.run_on_commit:
-            self._collected.append((envelopes, self._connection.run_on_commit))
+            self._collected.append((envelopes, context, self._connection.run_on_commit))
             self._connection.run_on_commit = []
 
     def run(self) -> None:
         """Run the callbacks in the order of their registration. The events are handled, so a failure is only logged."""
-        for envelopes, callbacks in self._collected:
+        for envelopes, context, callbacks in self._collected:
             self._connection.run_on_commit = callbacks
             try:
-                self._connection.run_and_clear_commit_hooks()
+                context.run(self._connection.run_and_clear_commit_hooks)
             except Exception:
                 ids = ", ".join(envelope.id for envelope in envelopes)
                 log.exception("an on_commit callback failed, and it and later ones are not retried; committed events: %s", ids)

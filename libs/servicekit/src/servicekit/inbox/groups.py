@@ -14,7 +14,7 @@ TypedHandler = Callable[[Envelope[Data]], Result]
 
 
 class InboxGroup:
-    """The handlers of a consumer group that writes rows of Django models. A service has one, named by INBOX_GROUP.
+    """The handlers of a consumer group that writes rows of Django models. A project may have several.
 
     A handler takes the event. The group subscribes to those of its topics for which it has a handler.
     """
@@ -28,4 +28,4 @@ class InboxGroup:
     ) -> Callable[[TypedHandler[Data | OtherData, Result]], TypedHandler[Data | OtherData, Result]]:
         """Register the decorated function with `servicekit.inbox.handles`. Raises ValueError if the group lacks the topic."""
         require_topic(self.name, self.topics, event_type)
-        return handling.handles(event_type)
+        return handling.handles(event_type, group=self.name)

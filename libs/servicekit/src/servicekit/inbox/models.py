@@ -1,8 +1,11 @@
-"""The tables of the inbox (an idempotent Kafka consumer): its offsets, the handled events, and the closed dead letters."""
+"""The tables of the inbox (an idempotent Kafka consumer): its groups, their offsets, handled events and dead letters."""
+
+import uuid
 
 from django.db import models, router
 
 EVENT_ID_MAX = 255
+FIRST_GROUP_ID = 1  # The rows of releases before 2.0 belong to this group.
 
 
 def database() -> str:
@@ -10,9 +13,36 @@ def database() -> str:
     return router.db_for_write(ConsumedPosition)
 
 
-class ConsumedPosition(models.Model):
-    """The offset of the next record of a partition."""
+class ConsumerGroup(models.Model):
+    """A consumer group of this project. Other rows refer to its id, so they survive a change of its name."""
 
+    id = models.PositiveIntegerField(primary_key=True)
+    name = models.CharField(max_length=255, unique=True)
+    # This tells the group's workers from those of another database (see `servicekit.inbox.ownership`).
+    token = models.UUIDField(default=uuid.uuid4)
+    # The names of its handlers by the type of event, or None if they are unknown (see `servicekit.inbox.stored_groups`).
+    handlers = models.JSONField(null=True)
+
+    class Meta:
+        db_table = "consumer_group"
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class ConsumedPosition(models.Model):
+    """The offset of the record that a group reads next in a partition."""
+
+    # There is no constraint, because the positions of releases before 2.0 are older than their group's row.
+    group = models.ForeignKey(
+        ConsumerGroup,
+        models.CASCADE,
+        related_name="positions",
+        default=FIRST_GROUP_ID,
+        db_default=FIRST_GROUP_ID,
+        db_constraint=False,
+        db_index=False,
+    )
     topic = models.CharField(max_length=249)
     partition = models.PositiveIntegerField()
     next = models.PositiveBigIntegerField()
@@ -24,14 +54,15 @@ class ConsumedPosition(models.Model):
     class Meta:
         db_table = "consumed_position"
         constraints = [  # noqa: RUF012 - Django's own shape
-            models.UniqueConstraint(fields=["topic", "partition"], name="consumed_position_of_partition")
+            models.UniqueConstraint(fields=["group", "topic", "partition"], name="consumed_position_of_partition")
         ]
 
 
 class ConsumedEvent(models.Model):
     """An event that has taken effect. It may arrive again at another offset, because publishers repeat uncertain sends."""
 
-    event_id = models.CharField(max_length=EVENT_ID_MAX, primary_key=True)
+    # The id follows a prefix that names the group (see `servicekit.inbox.deduplication`).
+    event_id = models.CharField(max_length=EVENT_ID_MAX + 15, primary_key=True)
     # An id is unique only within its source. Empty in rows of earlier releases, which stand for any source.
     source = models.TextField(default="", db_default="")
     consumed_at = models.DateTimeField(auto_now_add=True, db_index=True)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping
 
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
-from django.db.models import DO_NOTHING, ManyToOneRel, Model
+from django.db.models import DO_NOTHING, ManyToOneRel, Model, QuerySet
 
 from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing
@@ -15,27 +15,29 @@ from servicekit.consuming.positions import Partition
 from servicekit.consuming.rebuild import Filling, Rebuild, RebuildFailed, Rebuilt, require_complete
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import NewerVersion
+from servicekit.inbox.deduplication import HandledEvents
 from servicekit.inbox.handling import make_inbox
-from servicekit.inbox.models import ConsumedEvent, ConsumedPosition, database
+from servicekit.inbox.models import ConsumedPosition, database
 from servicekit.inbox.outages import guarded
 from servicekit.runtime.project import bootstrap_servers
 
 
-def rebuild_of(*models: type[Model]) -> Rebuild:
+def rebuild_of(*models: type[Model], group: str | None = None) -> Rebuild:
     """Return a function for the setting REBUILD, which fills the tables of these models anew.
 
-    Name only models whose rows all come from events, in the inbox's database. Every handler is called again for every event in
-    the log, so none may have another effect that must happen once. Topics that are named by a pattern are not supported.
+    Name only models whose rows all come from events, in the inbox's database. Every handler of `group`, which is chosen as by
+    `make_inbox`, is called again for every event in the log, so none may have another effect that must happen once. Topics that
+    are named by a pattern are not supported.
     Raises ImproperlyConfigured if another model refers to one of these, because emptying them would delete or change its rows.
     """
     _refuse_dependents(models)
 
     def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
-        inbox, servers = make_inbox(), bootstrap_servers()
+        inbox, servers = make_inbox(group), bootstrap_servers()
         filling = Filling(inbox, progress)
         with guarded(), write_lock(database()), transaction.atomic(using=database()):
-            former_positions = _rewind()
-            ConsumedEvent.objects.using(database()).all().delete()  # Otherwise every event would count as a duplicate.
+            former_positions = _rewind(inbox.store.rows())
+            HandledEvents(inbox.group_id).forget_all()  # Otherwise every event would count as a duplicate.
             for model in models:
                 model._base_manager.using(database()).all().delete()
             try:
@@ -62,9 +64,8 @@ def _refuse_dependents(models: Collection[type[Model]]) -> None:
                 )
 
 
-def _rewind() -> dict[Partition, int]:
+def _rewind(rows: QuerySet[ConsumedPosition]) -> dict[Partition, int]:
     """Lock the positions, in the order in which a worker does, and set them to 0. Return what they were."""
-    rows = ConsumedPosition.objects.using(database())
     former = {(row.topic, row.partition): row.next for row in rows.select_for_update().order_by("topic", "partition")}
     rows.update(next=0, topic_id="")  # The worker stores the ids again. After a restore they are those of another cluster.
     return former

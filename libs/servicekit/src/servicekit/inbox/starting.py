@@ -5,7 +5,7 @@ moves such a position, to the same kinds of places.
 """
 
 import logging
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import closing
 from datetime import datetime
 
@@ -15,10 +15,10 @@ from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 
 from servicekit.consuming.committed_offsets import CommittedOffsets
-from servicekit.consuming.positions import DependencyDown, Partition
+from servicekit.consuming.positions import DependencyDown, Partition, StartRefused
 from servicekit.consuming.subscriptions import is_pattern, is_unwanted_dead_letter_topic, matches
 from servicekit.consuming.topics import Topics
-from servicekit.inbox.models import ConsumedPosition, database
+from servicekit.inbox import ownership
 from servicekit.inbox.outages import guarded
 from servicekit.inbox.positions import TablePositions
 from servicekit.runtime import kafka_config
@@ -27,6 +27,7 @@ from servicekit.runtime.project import kafka_options
 log = logging.getLogger(__name__)
 EARLIEST, COMMITTED, LATEST = NAMES = ("earliest", "committed", "latest")
 COMMITTED_TIMEOUT_SECONDS = 5.0
+PLACES_SHOWN = 10
 Start = str | datetime  # One of NAMES, or an aware time.
 
 
@@ -47,9 +48,13 @@ def parse_start(value: object) -> Start:
     return time
 
 
-def configured_start() -> Start | None:
-    """Return INBOX_START, or None if the project has not chosen. Raises ImproperlyConfigured if it is invalid."""
+def configured_start(group: str, all_groups: Collection[str]) -> Start | None:
+    """Return INBOX_START for a group, or None if the project has not chosen. Raises ImproperlyConfigured if it is invalid."""
     value = getattr(settings, "INBOX_START", None)
+    if isinstance(value, Mapping):
+        if unknown := [str(name) for name in value if name not in all_groups]:
+            raise ImproperlyConfigured(f"the setting INBOX_START names {unknown[0]}, but the groups are {', '.join(all_groups)}")
+        value = value.get(group)
     try:
         return None if value is None else parse_start(value)
     except ValueError as error:
@@ -92,76 +97,78 @@ class Places:
 
 
 class StartingPositions(TablePositions):
-    """The inbox's positions, of which new ones begin at `start`. Without it they begin at the start of the log."""
+    """The positions of a worker, of which new ones begin at `start`. Without it they begin at the start of the log.
 
-    def __init__(self, bootstrap_servers: str, group: str, subscription: Sequence[str], start: Start | None) -> None:
-        super().__init__()
-        self._bootstrap_servers, self._group, self._subscription, self._start = bootstrap_servers, group, subscription, start
+    `adopt` and `begin` raise StartRefused if another project uses the group, or if `start` is needed and missing.
+    """
+
+    def __init__(self, store: TablePositions, bootstrap_servers: str, subscription: Sequence[str], start: Start | None) -> None:
+        super().__init__(store.group, store.declared)
+        self._bootstrap_servers, self._subscription, self._start = bootstrap_servers, subscription, start
+
+    def client_id(self) -> str:
+        return ownership.client_id(self.stored_group)
 
     def adopt(self) -> None:
-        """For LATEST, store the present ends of each topic or pattern that the inbox subscribes to for the first time.
+        """Look for another project before the consumer joins, so that a refusal does not disturb that project."""
+        super().adopt()
+        ownership.refuse_shared_group(self._bootstrap_servers, self.stored_group)
+        if self._start == LATEST:
+            self.store_latest()
+
+    def store_latest(self) -> None:
+        """Store the present ends of each topic or pattern that the group subscribes to for the first time.
 
         A partition or a topic that appears later is thus read from its beginning. Kafka's `auto.offset.reset=latest` would skip
         the records that it got before the consumer noticed it.
         """
-        if self._start != LATEST:
-            return
         with guarded():
-            known_topics = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
+            known_topics = set(self.rows().values_list("topic", flat=True))
         if new_names := [name for name in self._subscription if not any(matches(name, topic) for topic in known_topics)]:
             try:
-                places = Places(self._bootstrap_servers, self._group, new_names)
+                places = Places(self._bootstrap_servers, self.group, new_names)
                 partitions = places.partitions()
                 ends = places.offsets(partitions, LATEST) if partitions else {}
             except KafkaException as error:
                 raise _no_start(error) from error
             # A name without a topic gets a position too, so that it is not new any more when its topic appears.
             missing_names = [name for name in new_names if not any(matches(name, topic) for topic, _ in ends)]
-            self._store_new(ends | {(name, 0): 0 for name in missing_names})
+            self.store_new(ends | {(name, 0): 0 for name in missing_names})
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         """Look up other starts when a partition is assigned, because a former consumer may commit until then."""
         wanted = list(partitions)
         new_partitions = [partition for partition, position in self.positions(wanted).items() if position is None]
+        ownership.refuse_shared_group(self._bootstrap_servers, self.stored_group)  # Two projects may have joined at once.
         if new_partitions and self._start is None:
-            self._warn_of_committed_offsets(new_partitions)
+            self._refuse_committed_offsets(new_partitions)
         elif new_partitions and self._start not in (None, EARLIEST, LATEST):
-            try:
-                offsets = self._places().offsets(new_partitions, self._start)
-            except KafkaException as error:
-                raise _no_start(error) from error
+            offsets = self._offsets(new_partitions, self._start)
             if uncommitted := ", ".join(
                 f"{topic}-{number}" for topic, number in new_partitions if (topic, number) not in offsets
             ):
-                log.warning(
-                    "the group %s has no committed offset in %s, so reading begins at the start", self._group, uncommitted
-                )
-            self._store_new(offsets)
+                log.warning("the group %s has no committed offset in %s, so reading begins at the start", self.group, uncommitted)
+            self.store_new(offsets)
         return super().begin(wanted)
 
-    def _places(self) -> Places:
-        """Its clients cost threads and connections, and are rarely needed, so they are not kept."""
-        return Places(self._bootstrap_servers, self._group, self._subscription)
-
-    def _store_new(self, offsets: dict[Partition, int]) -> None:
-        """Store positions in one statement. Those that another worker has stored meanwhile stay."""
-        rows = [ConsumedPosition(topic=topic, partition=number, next=offset) for (topic, number), offset in offsets.items()]
-        with guarded():
-            ConsumedPosition.objects.using(database()).bulk_create(rows, ignore_conflicts=True)
-
-    def _warn_of_committed_offsets(self, partitions: Collection[Partition]) -> None:
-        """The warning lists the offsets, because the consumer is about to replace them with its own positions."""
+    def _offsets(self, partitions: Collection[Partition], start: Start) -> dict[Partition, int]:
         try:
-            committed = self._places().committed(partitions)
+            # The clients of `Places` cost threads and connections, and are rarely needed, so they are not kept.
+            return Places(self._bootstrap_servers, self.group, self._subscription).offsets(partitions, start)
         except KafkaException as error:
-            log.info("the committed offsets of the group %s are not known: %s", self._group, error)
-            return
-        if ignored := ", ".join(f"{topic}-{number} at {offset}" for (topic, number), offset in committed.items() if offset):
-            log.warning(
-                "the inbox reads from the beginning, and replaces the committed offsets of the group %s: %s. To take over a "
-                'group, set INBOX_START = "committed" before the first start; `manage.py inbox_positions` moves a position now',
-                self._group,
-                ignored,
+            raise _no_start(error) from error
+
+    def _refuse_committed_offsets(self, partitions: Sequence[Partition]) -> None:
+        """Whether the events before a committed offset have had their effect in this database is for the project to say."""
+        committed = self._offsets(partitions, COMMITTED)
+        # A worker stores a position before it commits it, so the positions are read last.
+        unknown = [partition for partition, position in self.positions(partitions).items() if position is None]
+        if places := [f"{topic}-{number} at {offset}" for topic, number in unknown if (offset := committed.get((topic, number)))]:
+            raise StartRefused(
+                f"the group {self.group} has committed offsets ({', '.join(places[:PLACES_SHOWN])}), but this database has no "
+                'position there. Set INBOX_START = "committed" to go on from them, or "earliest" to handle all events again, '
+                "as after the loss of the database. If the group is another project's, give ours a name of its own, with "
+                "SERVICE, INBOX_GROUP or `group=`. Then restart the worker"
             )
 
 

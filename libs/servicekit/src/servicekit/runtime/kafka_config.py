@@ -34,7 +34,7 @@ def for_consumer() -> dict[str, str]:
 
 @cache
 def _read(path: str) -> "ClientFile | None":
-    if os.path.isfile(path) and not os.path.getsize(path):
+    if path == os.devnull or (os.path.isfile(path) and not os.path.getsize(path)):
         return None
     from confluent_kafka import Consumer, Producer  # noqa: PLC0415 - only a project with the file needs them
     from tinykraft_wire.client.client_file import ClientFile, ClientFileError  # noqa: PLC0415

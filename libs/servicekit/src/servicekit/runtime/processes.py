@@ -7,8 +7,9 @@ is abandoned, which is safe because its work can be repeated. One that fails end
 import logging
 import signal
 import threading
+import time
 from argparse import ArgumentTypeError
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from types import FrameType
 from typing import Protocol, runtime_checkable
@@ -107,8 +108,9 @@ class Worker:
             yield
         finally:
             self._stop.set()
+            deadline = time.monotonic() + STOP_TIMEOUT_SECONDS
             for thread in self._threads:
-                thread.join(STOP_TIMEOUT_SECONDS)
+                thread.join(max(0.0, deadline - time.monotonic()))
                 if thread.is_alive():
                     log.warning("%s did not stop within %s s and was abandoned", thread.name, STOP_TIMEOUT_SECONDS)
             if health is not None:
@@ -158,14 +160,28 @@ class Worker:
         }
 
 
-def make_worker() -> Worker:
-    """Create the worker. Raises ImproperlyConfigured if it would have no component, or if a setting is invalid."""
-    factories = hooks.functions("worker_components")
-    components = [component for factory in factories if (component := factory()) is not None]
+def make_worker(groups: Collection[str] = ()) -> Worker:
+    """Create the worker, with the consumers of `groups` or else of all.
+
+    Raises ImproperlyConfigured if it would have no component, if a group is unknown, or if a setting is invalid.
+    """
+    components: list[Component] = []
+    for factory in hooks.functions("worker_components"):
+        if (made := factory()) is not None:
+            components += made if isinstance(made, Sequence) else [made]
+    if groups:
+        components = _without_other_groups(components, groups)
     if not components:
         raise ImproperlyConfigured("a worker has nothing to do: add servicekit.outbox to INSTALLED_APPS")
     access = access_to([component.subscription() for component in components if isinstance(component, Subscribes)])
     return Worker([*components, access] if access is not None else components)
+
+
+def _without_other_groups(components: Sequence[Component], groups: Collection[str]) -> list[Component]:
+    known = [component.subscription()[0] for component in components if isinstance(component, Subscribes)]
+    if unknown := [group for group in groups if group not in known]:
+        raise ImproperlyConfigured(f"no handler is in the group {unknown[0]}; the groups are: {', '.join(known) or 'none'}")
+    return [part for part in components if not isinstance(part, Subscribes) or part.subscription()[0] in groups]
 
 
 def access_to(subscriptions: Sequence[tuple[str, Sequence[str]]], written: Sequence[str] = ()) -> Component | None:

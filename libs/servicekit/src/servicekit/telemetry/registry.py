@@ -24,6 +24,7 @@ COUNTERS = {
     "board_cache_requests_total": ("Cacheable responses that web had in its cache (hit), or had to get (miss).", ("result",)),
     "board_consumer_events_total": ("Events that were applied, and tries that failed.", ("group", "outcome")),
     "board_dead_letters_total": ("Records that were sent to a dead letter topic.", ("group",)),
+    "board_skipped_events_total": ("Records whose type has no handler in the group.", ("group", "topic", "type")),
     "board_tasks_total": ("Finished runs of Celery tasks.", ("task", "outcome")),
 }
 # These also have the upper bounds of their buckets.

@@ -75,12 +75,17 @@ def _has(versions: ApiVersionsResponse, api: int, version: int, feature: str) ->
     return apis.get(api, -1) >= version and levels.get(feature, 0) >= 1
 
 
-def _ask(has: Condition, server: str, security: ClientSecurity, timeout_s: float) -> bool | None:
+def address_of(server: str) -> tuple[str, int]:
+    """Return the host and the port of one bootstrap server. Raises ValueError if the port is not a number."""
     address = server.rpartition("://")[2]
     # Add the default port if there is none. The colons inside an IPv6 address in brackets do not count.
     host, _, port = (address if ":" in address.rpartition("]")[2] else f"{address}:{DEFAULT_PORT}").rpartition(":")
+    return host.strip("[]"), int(port)
+
+
+def _ask(has: Condition, server: str, security: ClientSecurity, timeout_s: float) -> bool | None:
     try:
-        with closing(BlockingConnection(host.strip("[]"), int(port), CLIENT_ID, timeout_s, security)) as connection:
+        with closing(BlockingConnection(*address_of(server), CLIENT_ID, timeout_s, security)) as connection:
             return has(connection.ask(_REQUEST, ApiVersionsResponse))
     except (OSError, ValueError, OverflowError, RequestFailed):
         return None

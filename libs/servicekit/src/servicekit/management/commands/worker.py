@@ -23,6 +23,7 @@ class Command(BaseCommand):
     requires_system_checks = [database_checks.TAG]  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("--group", action="append", default=[], help="run only this consumer group; may be repeated")
         parser.add_argument("--health-host", default="127.0.0.1")
         parser.add_argument("--health-port", type=port_number, help="serve /livez and /readyz here")
 
@@ -35,7 +36,7 @@ class Command(BaseCommand):
             self.check(tags=[checks.TAG])
         use_pools()
         try:
-            worker = make_worker()  # It has a thread for each entry in the apps' `worker_components`.
+            worker = make_worker(options["group"])  # It has a thread for each entry in the apps' `worker_components`.
             with observed("worker", readiness=readiness(worker.problems), lag=ConsumerLag(worker.subscriptions())):
                 status = worker.run(options["health_host"], options["health_port"])
         except (CannotListen, ImproperlyConfigured) as error:

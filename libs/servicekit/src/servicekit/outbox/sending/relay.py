@@ -139,6 +139,13 @@ class Relay:
         self._is_idle = not (count or self._rows.has_refused or self._tasks.is_busy)
         return count
 
+    def drain(self) -> int:
+        """Send batches until the outbox is empty, and return the number of rows. It is for tests, where no other relay runs."""
+        try:
+            return sum(iter(self.drain_once, 0))
+        finally:
+            lease.release(self._holder, self._alias)
+
     def drain_once(self, task_wait_seconds: float = 5.0) -> int:
         """Send one batch of unsent rows, mark them as sent or refused, and return how many were read.
 

@@ -8,10 +8,10 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DatabaseError
 
-from servicekit.consuming.positions import DependencyDown, Partition
-from servicekit.inbox.handling import make_inbox
+from servicekit.consuming.positions import DependencyDown, Partition, StartRefused
+from servicekit.inbox.handling import Inbox, declared_groups, make_inbox
 from servicekit.inbox.positions import KEEP
-from servicekit.inbox.starting import Places, StartingPositions, configured_start, parse_start
+from servicekit.inbox.starting import LATEST, Places, StartingPositions, configured_start, parse_start
 from servicekit.runtime.project import bootstrap_servers, inbox_group
 
 
@@ -20,6 +20,7 @@ class Command(BaseCommand):
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("--group", help="only this consumer group; a move needs it if the project has several")
         parser.add_argument("--to", metavar="PLACE", help="earliest, latest, committed, a time (2027-03-01T09:00Z) or an offset")
         parser.add_argument("--topic", action="append", metavar="TOPIC[:PARTITION]", help="only this one; may be repeated")
         parser.add_argument("--execute", action="store_true", help="move the positions; the worker may keep running")
@@ -28,19 +29,26 @@ class Command(BaseCommand):
         if options["execute"] and options["to"] is None:
             raise CommandError("--execute needs --to, which says where to move the positions")
         try:
-            self._run(options["to"], options["topic"] or [], execute=options["execute"])
-        except (DependencyDown, ImproperlyConfigured) as error:
+            groups = [options["group"]] if options["group"] else declared_groups() or [inbox_group()]
+            if len(groups) > 1 and (options["to"] is not None or options["topic"]):
+                raise CommandError(f"name the group with --group: {', '.join(groups)}")
+            for group in groups:
+                if len(groups) > 1:
+                    self.stdout.write(f"The group {group}:")
+                self._run(make_inbox(group), options["to"], options["topic"] or [], execute=options["execute"])
+        except (DependencyDown, ImproperlyConfigured, StartRefused) as error:
             raise CommandError(str(error)) from error
         except KafkaException as error:
             raise CommandError(f"the offsets cannot be read from {bootstrap_servers()}: {error.args[0].str()}") from error
         except DatabaseError as error:
             raise CommandError(f"the inbox's tables cannot be used; has `manage.py migrate` run? {error}") from error
 
-    def _run(self, place: str | None, names: Sequence[str], *, execute: bool) -> None:
-        servers, group, subscription = bootstrap_servers(), inbox_group(), make_inbox().topics
-        places = Places(servers, group, subscription)
+    def _run(self, inbox: Inbox, place: str | None, names: Sequence[str], *, execute: bool) -> None:
+        servers = bootstrap_servers()
+        places = Places(servers, inbox.group, inbox.topics)
         partitions = _chosen(places.partitions(), names)
-        store = StartingPositions(servers, group, subscription, configured_start())
+        start = configured_start(inbox.group, inbox.store.declared)
+        store = StartingPositions(inbox.store, servers, inbox.topics, start)
         positions = store.positions(partitions)
         targets = {} if place is None else _targets(places, partitions, place)
         # The ranges are read last, so that they include an end that has just been looked up.
@@ -57,7 +65,8 @@ class Command(BaseCommand):
         if any(target < (positions[partition] or 0) for partition, target in targets.items()):
             self.stdout.write(f"Events that were handled in the last {KEEP.days} days are dropped as duplicates.")
         if execute:
-            store.adopt()  # Before the first start, this gives the other partitions the positions of INBOX_START = "latest".
+            if start == LATEST:
+                store.store_latest()  # Before the first start, the other partitions need their positions now.
             topics = places.topics.describe({topic for topic, _ in partitions})
             store.move(targets, {name: topic.id for name, topic in topics.items()})
         self.stdout.write(f"moved positions: {len(targets)}" if execute else "This is a preview. Add --execute to move them.")

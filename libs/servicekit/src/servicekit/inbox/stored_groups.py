@@ -1,0 +1,113 @@
+"""Matches the consumer groups that the code declares with those in the database, and renames, copies and deletes the latter.
+
+A new group reads its topics from the beginning. That would repeat every effect if it is really an old group under another name,
+or has taken over a handler. So each group's row lists its handlers, and `register` refuses to guess when one group has lost a
+handler for a type of event and another has gained one. `manage.py inbox_groups` then says what has happened.
+"""
+
+import secrets
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+from django.db import connections, transaction
+from django.db.models import QuerySet
+
+from servicekit.consuming.positions import StartRefused
+from servicekit.db import advisory_locks
+from servicekit.db.sqlite_lock import write_lock
+from servicekit.inbox.deduplication import HandledEvents
+from servicekit.inbox.models import FIRST_GROUP_ID, ConsumedPosition, ConsumerGroup, database
+from servicekit.runtime.project import inbox_group
+
+HandlerNames = dict[str, list[str]]  # The names of one group's handlers, by the type of event.
+Declared = Mapping[str, HandlerNames]  # By the name of the group.
+
+
+def groups() -> QuerySet[ConsumerGroup]:
+    return ConsumerGroup.objects.using(database())
+
+
+def positions() -> QuerySet[ConsumedPosition]:
+    return ConsumedPosition.objects.using(database())
+
+
+@contextmanager
+def changing() -> Iterator[None]:
+    """Run a block in a transaction, while no other process changes the groups."""
+    with write_lock(database()), transaction.atomic(using=database()):
+        if connections[database()].vendor == "sqlite":
+            groups().filter(name="").update(name="")  # This changes no row. It only makes SQLite take the write lock.
+        advisory_locks.lock(["consumer_group"], using=database())
+        # Releases before 2.0 stored no group. Their positions belong to the one that the settings name.
+        if positions().filter(group_id=FIRST_GROUP_ID).exists() and not groups().filter(id=FIRST_GROUP_ID).exists():
+            groups().create(id=FIRST_GROUP_ID, name=inbox_group(), handlers=None)
+        yield
+
+
+def register(declared: Declared, *, accepts_moves: bool = False) -> None:
+    """Give each declared group a row that lists its handlers. Raises StartRefused if a handler may have changed its group."""
+    if dict(groups().filter(name__in=declared).values_list("name", "handlers")) == declared:
+        return
+    with changing():
+        stored = {group.name: group for group in groups()}
+        if not accepts_moves:
+            for former in groups().filter(positions__isnull=False).distinct():
+                _refuse_moves(former, stored, declared)
+        for name, handlers in declared.items():
+            if name in stored:
+                groups().filter(name=name).update(handlers=handlers)
+            else:
+                groups().create(id=_free_id(name), name=name, handlers=handlers)
+
+
+def _refuse_moves(former: ConsumerGroup, stored: Mapping[str, ConsumerGroup], declared: Declared) -> None:
+    """Raise StartRefused if another group has gained a handler for a type of event for which `former` has lost one."""
+    for name, handlers in declared.items():
+        if name == former.name:
+            continue
+        gained_types = _types_with_more(handlers, (stored[name].handlers or {}) if name in stored else {})
+        # The handlers of releases before 2.0 are unknown, so each may be the one that has moved.
+        lost_types = gained_types if former.handlers is None else _types_with_more(former.handlers, declared.get(former.name, {}))
+        if moved_types := sorted(gained_types & lost_types):
+            raise StartRefused(
+                f"the group {name} has a new handler for {moved_types[0]}, which may be one that the group {former.name} had. "
+                f"Events could then be repeated or lost. {_remedy(former.name, name, declared, is_new=name not in stored)} "
+                "If the handler is new, run `manage.py inbox_groups --accept`. Then restart the worker"
+            )
+
+
+def _types_with_more(handlers: HandlerNames, others: HandlerNames) -> set[str]:
+    return {event_type for event_type, names in handlers.items() if set(names) - set(others.get(event_type, ()))}
+
+
+def _remedy(former: str, name: str, declared: Declared, *, is_new: bool) -> str:
+    if not is_new:
+        return "If it has moved, first run the earlier code until neither group has lag, and then treat it as new."
+    if former in declared:
+        return f"If it has moved, run `manage.py inbox_groups --copy {former} {name}`."
+    return f"If the group was renamed, run `manage.py inbox_groups --rename {former} {name}`."
+
+
+def _free_id(name: str) -> int:
+    """The first id is kept for the default group, because a worker of a release before 2.0 writes its rows."""
+    if name == inbox_group() and not groups().filter(id=FIRST_GROUP_ID).exists():
+        return FIRST_GROUP_ID
+    # A random id is not that of a deleted group, whose worker may still run.
+    return FIRST_GROUP_ID + 1 + secrets.randbelow(2**30)
+
+
+def copy(source: ConsumerGroup, name: str, handlers: HandlerNames) -> None:
+    """Create a group that has handled whatever `source` has. Call it inside `changing`."""
+    # The locks keep a running worker from handling further events until its ids are copied too.
+    rows = list(positions().filter(group=source).select_for_update().order_by("topic", "partition"))
+    target = groups().create(id=_free_id(name), name=name, handlers=handlers)
+    for row in rows:
+        row.pk, row.group = None, target
+    positions().bulk_create(rows)
+    HandledEvents(source.id).copy_to(HandledEvents(target.id))
+
+
+def delete(group: ConsumerGroup) -> None:
+    """Delete a group with its positions and the ids of its events. Call it inside `changing`."""
+    HandledEvents(group.id).forget_all()
+    group.delete()
