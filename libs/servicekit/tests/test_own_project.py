@@ -15,10 +15,12 @@ import pytest
 from interrupting import OWN_CONSOLE, interrupt
 from tinykraft.testing import BrokerProcess
 from waiting import wait_until
+from wheels import must
 
 GUIDE = Path(__file__).resolve().parents[3] / "docs/outbox.md"
 # A listing of the guide: a file name in backticks, followed by a diff block.
 CHANGE = re.compile(r"`(\w+/\w+\.py)`:\n\n```diff\n(.*?)^```", re.DOTALL | re.MULTILINE)
+TEST_FILE = re.compile(r"`(orders/test_\w+\.py)`:\n\n```python\n(.*?)^```", re.DOTALL | re.MULTILINE)
 TIMEOUT_S = 120
 SETTINGS = """
 INSTALLED_APPS = ["orders"]
@@ -75,3 +77,13 @@ def test_worker_sends_and_handles_events_and_stops_when_asked(tmp_path: Path) ->
                 worker.kill()
     assert (worker.returncode, parcels(tmp_path)) == (0, ["tea", "녹차"]), log
     assert b"Traceback" not in log and b"abandoned" not in log
+
+
+@pytest.mark.ci
+def test_the_tests_of_the_inboxs_guide_pass(tmp_path: Path) -> None:
+    write_project(tmp_path, "127.0.0.1:9")
+    listings = TEST_FILE.findall(GUIDE.with_name("inbox.md").read_text("utf-8"))
+    for name, text in listings:
+        (tmp_path / name).write_text(text, "utf-8")
+    assert "orders/test_worker.py" in dict(listings)
+    assert "4 passed" in must(tmp_path, sys.executable, "-m", "pytest", DJANGO_SETTINGS_MODULE="shop.settings")

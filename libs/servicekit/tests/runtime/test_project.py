@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from confluent_kafka import KafkaException
@@ -16,7 +17,6 @@ from service_suite import NOBODY
 from servicekit.consuming.dead_letters import DeadLetters
 from servicekit.consuming.log_ends import reader
 from servicekit.consuming.runner import GroupConsumer
-from servicekit.inbox.handling import Inbox
 from servicekit.outbox import waking
 from servicekit.outbox.sending.relay import make_producer
 from servicekit.runtime.project import (
@@ -72,13 +72,13 @@ def test_by_default_the_inbox_retries_for_about_a_minute() -> None:
 
 def test_kafka_options_reach_every_kafka_client(settings: Any) -> None:
     """An option that librdkafka rejects proves that it was passed on."""
-    member = GroupConsumer(NOBODY, "group", ["orders"], Inbox({}))
+    member = GroupConsumer(NOBODY, "group", ["orders"], Mock(spec=["store"], store=Mock(spec=["adopt"])))
     settings.KAFKA_OPTIONS = {"no.such.option": "1"}
     clients: list[Callable[[], object]] = [
         make_producer,
         lambda: DeadLetters(NOBODY, "group"),
         lambda: reader(NOBODY, "a test"),
-        lambda: member._consume(threading.Event()),
+        lambda: member.consume(threading.Event()),
     ]
     for make in clients:
         with pytest.raises(KafkaException, match=r"no\.such\.option"):
