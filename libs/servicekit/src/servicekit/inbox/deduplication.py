@@ -13,6 +13,7 @@ from servicekit.inbox.models import EVENT_ID_MAX, FIRST_GROUP_ID, ConsumedEvent,
 
 _INSERT = """INSERT INTO consumed_event (event_id, source, consumed_at) SELECT %s, %s, %s
     WHERE NOT EXISTS (SELECT 1 FROM consumed_event WHERE event_id = %s) ON CONFLICT DO NOTHING"""
+_INSERT_ALL = "INSERT INTO consumed_event (event_id, source, consumed_at) VALUES {}"
 _COPY = "INSERT INTO consumed_event (event_id, source, consumed_at) SELECT %s || substr(event_id, %s), source, consumed_at {}"
 # This begins the keys of all groups but the first. CloudEvents allows no control character in an id.
 _MARK = "\x1f"
@@ -57,9 +58,11 @@ class HandledEvents:
     def note_all(self, envelopes: Sequence[Envelope]) -> list[str | None]:
         """Do `note` for each event. Usually all of them are new, and that takes only two statements."""
         sources = {self._prefix + envelope.id: envelope.source for envelope in envelopes if _can_be_key(envelope.id)}
-        if len(sources) < len(envelopes) or _events().filter(event_id__in=[*sources, *map(self._digest, envelopes)]).exists():
+        if len(sources) < len(envelopes) or exists(*sources, *map(self._digest, envelopes)):
             return [self.note(envelope) for envelope in envelopes]  # An id is too long, repeated in the batch, or already stored.
-        _events().bulk_create(ConsumedEvent(event_id=key, source=source) for key, source in sources.items())
+        now = _now()
+        values = [value for key, source in sources.items() for value in (key, source, now)]
+        plain_sql.execute(_INSERT_ALL.format(", ".join(["(%s, %s, %s)"] * len(sources))), *values, using=database())
         return list(sources)
 
     def note_topic(self, envelope: Envelope, topic: str) -> str:
@@ -89,9 +92,14 @@ class HandledEvents:
 
 def _insert(key: str, source: str, digest: str) -> bool:
     """Add a row unless the key is taken, or the event is stored under its digest. Return whether it was added."""
-    now = connections[database()].ops.adapt_datetimefield_value(timezone.now())
-    return bool(plain_sql.execute(_INSERT, key, source, now, digest, using=database()))
+    return bool(plain_sql.execute(_INSERT, key, source, _now(), digest, using=database()))
 
 
-def exists(key: str) -> bool:
-    return bool(plain_sql.rows("SELECT 1 FROM consumed_event WHERE event_id = %s", key, using=database()))
+def _now() -> object:
+    return connections[database()].ops.adapt_datetimefield_value(timezone.now())
+
+
+def exists(*keys: str) -> bool:
+    """Return whether any of these keys is stored."""
+    sql = f"SELECT 1 FROM consumed_event WHERE event_id IN ({plain_sql.places(keys)})"  # noqa: S608 - only placeholders
+    return bool(plain_sql.rows(sql, *keys, using=database()))

@@ -9,6 +9,7 @@ compare-and-set of one partition's position.
 import logging
 import re
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from contextvars import copy_context
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar, overload
@@ -159,16 +160,16 @@ class Inbox:
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         """Handle one event and advance the position in one transaction. A replayed event leaves the position as it is."""
-        self._transact([] if step.is_repeated else [step], [replace(envelope, topic=step.topic)])
+        self._transact([] if step.is_repeated else [step], [replace(envelope, topic=step.topic)], self.store.lock())
 
-    def _transact(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
+    def _transact(self, steps: Sequence[Step], envelopes: Sequence[Envelope], lock: AbstractContextManager[None]) -> None:
         """Advance the positions and handle the events in one transaction. It is committed unless this raises an exception."""
         close_broken_connections()
         handled = deduplication.HandledEvents(self.group_id)
         is_in_handler = False
         callbacks = CommitCallbacks(database())
         # `guarded` turns a database outage into DependencyDown.
-        with guarded(is_in_handler=lambda: is_in_handler), write_lock(database()), transaction.atomic(using=database()):
+        with guarded(is_in_handler=lambda: is_in_handler), lock, transaction.atomic(using=database()):
             # Advance the positions in sorted order, or two workers could deadlock on them during a rebalance.
             self.store.take_all(sorted(steps, key=lambda step: (step.topic, step.partition)))
             before_handlers.send(type(self), envelopes=envelopes)
@@ -220,7 +221,7 @@ class BatchInbox(Inbox):
     """
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
-        self._transact(steps, envelopes)
+        self._transact(steps, envelopes, write_lock(database()))
 
 
 def _check_transaction(key: str) -> None:

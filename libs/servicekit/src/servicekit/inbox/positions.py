@@ -1,6 +1,7 @@
 """Stores the inbox consumer's positions (next offsets) in the database, to change in one transaction with the handlers' rows."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import Any
@@ -48,6 +49,10 @@ class TablePositions:
                 return found
             stored_groups.register(self.declared)
             return stored_groups.groups().get(name=self.group)
+
+    def lock(self) -> AbstractContextManager[None]:
+        """Queue for SQLite's write lock if there are other groups, of which one could otherwise keep the rest waiting."""
+        return write_lock(database()) if len(self.declared) > 1 else nullcontext()
 
     def rows(self) -> QuerySet[ConsumedPosition]:
         return stored_groups.positions().filter(group=self.stored_group)
@@ -129,11 +134,11 @@ class TablePositions:
             ConsumedPosition.objects.using(database()).filter(topic="").update(next=0)
 
     def bind(self, step: Step, topic_id: str) -> None:
-        with guarded(), write_lock(database()):
+        with guarded(), self.lock():
             self._move(step, "topic_id", topic_id)
 
     def skip(self, step: Step) -> None:
-        with guarded(), write_lock(database()):
+        with guarded(), self.lock():
             self.take(step)
 
     def move(self, positions: Mapping[Partition, int], topic_ids: Mapping[str, str]) -> None:
