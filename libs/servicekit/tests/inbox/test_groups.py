@@ -120,6 +120,10 @@ def test_a_handler_that_moves_to_a_new_group_stops_all_groups_until_it_is_copied
         with pytest.raises(StartRefused, match=f"inbox_groups --copy {source} mailing"):
             read(group, "e-2")
     command("--copy", source, "mailing")
+    deploy(**{source: [bill, mail]})
+    with pytest.raises(StartRefused):  # A worker with the earlier code has started again.
+        read(source, "e-2")
+    deploy(**{source: [bill], "mailing": [mail]})
     assert (read("mailing", "e-1", "e" * 300, "e-2"), read(source, "e-2")) == (5, 3)
     assert calls == [("mail", "e-2"), ("bill", "e-2")]
 

@@ -96,11 +96,13 @@ def _free_id(name: str) -> int:
     return FIRST_GROUP_ID + 1 + secrets.randbelow(2**30)
 
 
-def copy(source: ConsumerGroup, name: str, handlers: HandlerNames) -> None:
+def copy(source: ConsumerGroup, name: str, declared: Declared) -> None:
     """Create a group that has handled whatever `source` has. Call it inside `changing`."""
     # The locks keep a running worker from handling further events until its ids are copied too.
     rows = list(positions().filter(group=source).select_for_update().order_by("topic", "partition"))
-    target = groups().create(id=_free_id(name), name=name, handlers=handlers)
+    target = groups().create(id=_free_id(name), name=name, handlers=declared[name])
+    # From now on, `register` refuses a worker with the earlier code, which would call the moved handlers too.
+    groups().filter(id=source.id).update(handlers=declared.get(source.name, {}))
     for row in rows:
         row.pk, row.group = None, target
     positions().bulk_create(rows)

@@ -78,7 +78,7 @@ def _copy(old: str, new: str, *, declared: Declared) -> None:
     if new == old or new not in declared:
         raise CommandError(f'NEW must be another group that has a handler, as in @handles(…, group="{new}")')
     _free(new)
-    stored_groups.copy(source, new, declared[new])
+    stored_groups.copy(source, new, declared)
 
 
 def _delete(name: str, declared: Declared) -> None:
