@@ -122,8 +122,23 @@ def test_type_without_a_schema_accepts_any_object_as_data() -> None:
         encode(replace(found, subject=""))
     for field, value in (("data", [5]), ("aggregateversion", 0), ("aggregate", 5), ("correlationid", 5), ("source", None)):
         with pytest.raises(BadEvent) as caught:
-            decode(json.dumps(plain | {field: value}).encode(), {"order.placed"})
+            encode(replace(found, **{field: value}))
         assert caught.value.field == field
+
+
+def test_absent_attributes_are_left_out() -> None:
+    event = Envelope("1", "shop", "order.placed", 1, datetime.now(UTC), "7", None, None, "request", {"note": None})
+    fields = json.loads(encode(event))
+    assert None not in fields.values()
+    assert fields["data"] == {"note": None}
+
+
+@pytest.mark.parametrize(("version", "written"), [(2**31 - 1, 2**31 - 1), (2**31, "2147483648"), (10**30, str(10**30))])
+def test_version_of_over_32_bits_is_written_as_a_text(version: int, written: int | str) -> None:
+    event = replace(decode(json.dumps(SAMPLE).encode()), aggregateversion=version)
+    assert json.loads(encode(event))["aggregateversion"] == written
+    assert decode(encode(event)) == event
+    assert decode(json.dumps(SAMPLE | {"aggregateversion": version}).encode()) == event  # Release 1.4.0 writes a number.
 
 
 def test_fields_of_a_newer_publisher_are_left_out() -> None:

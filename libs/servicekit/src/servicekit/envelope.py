@@ -5,15 +5,19 @@ unknown fields, raises `UnknownType` for a type that the reader does not handle,
 the data. A missing or invalid field raises `BadEvent`, which names it.
 
 A package can describe its event types by adding them to `KINDS` when it is imported, as `board_events` does. The data of those
-types is validated against a JSON Schema on both sides. The data of any other type may be any JSON object, and such an event needs
-only the attributes that CloudEvents requires, so that events of other producers can be read.
+types is validated against a JSON Schema on both sides. An event of any other type needs only the attributes that CloudEvents
+requires, and may have any data and extensions, so that events of other producers can be read.
 """
 
+import base64
 import json
+import re
 import uuid
 from collections.abc import Callable, Container, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from email.message import Message
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, cast
 
 from django.core.serializers.json import DjangoJSONEncoder
@@ -50,6 +54,9 @@ NUMBERS = ("dataversion", "aggregateversion")  # The attributes that are integer
 _NOT_JSON = (TypeError, ValueError, RecursionError)
 _PATH_DEPTH_MAX = 8  # Limits the search for the path of a bad value, which would not end in data that contains itself.
 _REQUIRED_BY_CLOUDEVENTS = ("specversion", "id", "source", "type")
+_EXTENSIONS = ("aggregate", "correlationid", "causationid", *NUMBERS)  # The attributes that CloudEvents does not define.
+_INTEGER_MAX = 2**31 - 1  # An integer attribute of CloudEvents has 32 bits and a sign.
+_LEAP_SECOND = re.compile(r"(?<=\d\d:\d\d:)60(\.\d+)?")
 Upcaster = Callable[[dict[str, Any]], dict[str, Any]]  # Converts the data of an event to the next version of its schema.
 
 
@@ -160,6 +167,7 @@ class Envelope(Generic[Data_co]):
     - `type` says what has happened, and `time` when.
     - `subject` is the id of the thing that the event is about, and the key of its record.
     - `data` is the payload, and `dataversion` is the version of its schema. In an `Envelope[T]` it has the type `T`.
+      Another producer's data may be any JSON value, a text or bytes.
     - `aggregate` and `aggregateversion` are the changed object and its new version, by which a consumer can recognize an outdated
       event. Only types in `KINDS` must have them.
     - `correlationid` is the id of the request that led to the event. It also appears in the logs.
@@ -214,17 +222,26 @@ def encode(envelope: Envelope) -> bytes:
         "aggregateversion": envelope.aggregateversion,
         "correlationid": envelope.correlationid,
         "causationid": envelope.causationid,
-        **({"republished": format_time(envelope.republished)} if envelope.republished is not None else {}),
-        **({"traceparent": envelope.traceparent} if envelope.traceparent is not None else {}),
+        "republished": format_time(envelope.republished) if envelope.republished is not None else None,
+        "traceparent": envelope.traceparent,
         "data": envelope.data,
     }
     _check_attributes(fields, kind)
-    if not isinstance(fields["data"], dict):  # Only None is left here: `_check_attributes` allows it, for reading.
-        raise BadEvent("data", "a JSON object is needed, found None")
+    if not isinstance(envelope.data, dict):
+        raise BadEvent("data", f"a JSON object is needed, found {type(envelope.data).__name__}")
     try:
-        return _to_json(fields)
+        return _to_json(_portable(fields))
     except _NOT_JSON as error:
         raise BadEvent(_path_of_error(fields), f"it cannot be written as JSON in UTF-8: {error}") from error
+
+
+def _portable(fields: dict[str, Any]) -> dict[str, Any]:
+    """Leave out absent attributes, and write large numbers as texts.
+
+    Java's SDK reads a null as the text "null", and refuses an event with an attribute that is an integer of over 32 bits.
+    """
+    present = {name: value for name, value in fields.items() if value is not None}
+    return present | {name: str(present[name]) for name in NUMBERS if present.get(name, 0) > _INTEGER_MAX}
 
 
 def _to_json(value: Any) -> bytes:
@@ -249,28 +266,27 @@ def decode(value: bytes | None, types: Container[str] = KINDS) -> Envelope:
 
     Raises UnknownType if its type is not in `types`, NewerVersion if its data is too new, and BadEvent if it is invalid.
     """
-    return from_fields(parse_object(value), types, {})
-
-
-def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping[str, str]) -> Envelope:
-    """Do what `decode` does, for an event that is already parsed.
-
-    For a type that is not in KINDS, a missing `subject` or `time` is taken from `defaults`, or else is empty or now.
-    """
-    return Envelope(**read_attributes(fields, types, lambda: defaults))
+    return Envelope(**read_attributes(parse_object(value), types, dict))
 
 
 def read_attributes(fields: dict[str, Any], types: Container[str], defaults: Callable[[], Mapping[str, str]]) -> dict[str, Any]:
-    """Validate a parsed event, and return the arguments for its `Envelope`. `defaults` is called only for types not in KINDS."""
-    event_type = fields.get("type")
-    if isinstance(event_type, str) and event_type not in types:
+    """Validate a parsed event, and return the arguments for its `Envelope`. Its `data` may be bytes, as in binary mode.
+
+    For a type that is not in KINDS, a missing `subject` or `time` is taken from `defaults()`, or else is empty or now.
+    """
+    event_type = _type_of(fields)
+    if event_type not in types:
         raise UnknownType(event_type)
-    kind = KINDS.get(event_type) if isinstance(event_type, str) else None
+    kind = KINDS.get(event_type)
+    fields = fields | {name: _read_extension(name, fields.get(name), kind) for name in _EXTENSIONS}
     _check_attributes(fields, kind)
+    data = _read_data(fields)
     if kind is None:
         fallbacks = {"subject": "", "time": format_time(datetime.now(UTC)), "dataversion": 1, "correlationid": str(uuid.uuid4())}
-        fields = {**fallbacks, "data": {}, **defaults(), **{name: value for name, value in fields.items() if value is not None}}
-    data = fields["data"] if kind is None else _validated_data(kind, fields, fields.get("data"))
+        fields = {**fallbacks, **defaults(), **{name: value for name, value in fields.items() if value is not None}}
+        data = {} if data is None else data
+    else:
+        data = _validated_data(kind, fields, data)
     attributes: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
     if kind is not None and kind.upcasters:
         attributes["dataversion"], data = kind.upcast(attributes["dataversion"], data)
@@ -280,12 +296,35 @@ def read_attributes(fields: dict[str, Any], types: Container[str], defaults: Cal
     return attributes | {"time": _time(fields["time"]), "data": data, "republished": republished}
 
 
+def _type_of(fields: dict[str, Any]) -> str:
+    """Return the event's type. Without `specversion` this is no CloudEvent, and its field `type` could mean anything."""
+    for name in ("specversion", "type"):
+        if not _fits(name, fields.get(name)):
+            raise BadEvent(name, f"a text is needed, found {fields.get(name)!r}")
+    return str(fields["type"])
+
+
+def _read_extension(name: str, value: Any, kind: Kind | None) -> Any:
+    """Return the value of one of our extension attributes, or None if the event does not have it in our sense."""
+    if name in NUMBERS and isinstance(value, str) and value.isascii() and value.isdecimal():
+        with suppress(ValueError):  # Python refuses thousands of digits.
+            value = int(value)  # Headers have only texts, and an event keeps them if it is forwarded as JSON.
+    if name in ("aggregate", "causationid") and value == "null":  # Java's SDK has forwarded a null, which release 1.4.0 wrote.
+        return None
+    # CloudEvents reserves no names, so another producer may mean something else by this one.
+    return value if kind is not None or _fits(name, value) else None
+
+
+def _fits(name: str, value: Any) -> bool:
+    """Return whether a value is valid for the attribute of this name."""
+    return (type(value) is int and value >= 1) if name in NUMBERS else (isinstance(value, str) and value != "")
+
+
 def _check_attributes(fields: dict[str, Any], kind: Kind | None) -> None:
-    """Validate all fields, except the data of a type with a schema."""
+    """Validate all fields except the data."""
     for name in (*_TEXTS, *NUMBERS):
         value = fields.get(name)
-        is_valid = (type(value) is int and value >= 1) if name in NUMBERS else (isinstance(value, str) and value != "")
-        if is_valid:
+        if _fits(name, value):
             continue
         is_optional = name == "causationid" or (kind is None and name not in _REQUIRED_BY_CLOUDEVENTS)
         if value is None and is_optional:
@@ -294,10 +333,39 @@ def _check_attributes(fields: dict[str, Any], kind: Kind | None) -> None:
         raise BadEvent(name, f"{needed} is needed, found {value!r}")
     if fields["specversion"] != SPEC_VERSION:
         raise BadEvent("specversion", f"{SPEC_VERSION} is needed, found {fields['specversion']!r}")
-    if fields.get("data_base64") is not None:
-        raise BadEvent("data", "a JSON object is needed, found data_base64")
-    if kind is None and not isinstance(fields.get("data"), dict | None):
-        raise BadEvent("data", f"a JSON object is needed, found {type(fields.get('data')).__name__}")
+
+
+def _read_data(fields: dict[str, Any]) -> Any:
+    """Return the event's data, or None if it has none."""
+    data, encoded, content_type = fields.get("data"), fields.get("data_base64"), fields.get("datacontenttype")
+    if encoded is None:
+        return _read_payload(data, content_type) if isinstance(data, bytes) else data
+    if data is not None:
+        raise BadEvent("data", "an event has either data or data_base64, found both")
+    try:
+        payload = base64.b64decode(encoded, validate=True)
+    except (TypeError, ValueError) as error:
+        raise BadEvent("data_base64", f"Base64 is needed: {error}") from error
+    return _read_payload(payload, content_type or "application/octet-stream")
+
+
+def _read_payload(payload: bytes, content_type: object) -> Any:
+    """Return a JSON value, a text or the bytes, as the media type says. Raises BadEvent if it says JSON, and that is wrong."""
+    with suppress(BadEvent):  # Producers label a JSON object in many ways, for example as bytes if they serialize it themselves.
+        return parse_object(payload)
+    header = Message()  # This is the standard library's parser of a media type's parameters (RFC 2045).
+    header["content-type"] = str(content_type or "application/json")
+    media_type, charset = header["content-type"].partition(";")[0].strip().lower(), header.get_content_charset("utf-8")
+    if media_type.endswith(("/json", "+json")):
+        try:
+            return _parse_json(payload, charset) if payload else None
+        except BadEvent:
+            if content_type:
+                raise
+    if media_type.startswith("text/"):
+        with suppress(LookupError, ValueError):  # The handler gets the bytes, and may know their encoding.
+            return payload.decode(charset)
+    return payload
 
 
 def _validated_data(kind: Kind, fields: dict[str, Any], data: Any) -> dict[str, Any]:
@@ -322,17 +390,23 @@ def parse_object(value: bytes | None) -> dict[str, Any]:
     """Return the JSON object in a record's value. Raises BadEvent if the value is anything else."""
     if value is None:
         raise BadEvent("body", "the record has no value")
-    try:
-        # Decode explicitly, because `json.loads` would also accept UTF-16, and surrogates in UTF-8.
-        fields = json.loads(value.decode("utf-8"))
-        if b"\\u" in value:
-            # JSON can escape half of a surrogate pair, which could then not be stored or sent anywhere. Encoding detects it.
-            json.dumps(fields, ensure_ascii=False).encode("utf-8")
-    except (ValueError, RecursionError) as error:
-        raise BadEvent("body", f"it is not JSON in UTF-8: {error}") from error
+    fields = _parse_json(value)
     if not isinstance(fields, dict):
         raise BadEvent("body", f"a JSON object is needed, found {type(fields).__name__}")
     return fields
+
+
+def _parse_json(value: bytes, charset: str = "utf-8") -> Any:
+    try:
+        # Decode explicitly, because `json.loads` would also accept UTF-16, and surrogates in UTF-8.
+        text = value.decode(charset)
+        parsed = json.loads(text)
+        if "\\u" in text:
+            # JSON can escape half of a surrogate pair, which could then not be stored or sent anywhere. Encoding detects it.
+            json.dumps(parsed, ensure_ascii=False).encode("utf-8")
+    except (LookupError, ValueError, RecursionError) as error:
+        raise BadEvent("body", f"it is not JSON in {charset.upper()}: {error}") from error
+    return parsed
 
 
 def _check_data(kind: Kind, version: int, data: Any, declared_in: str = "") -> None:
@@ -344,8 +418,11 @@ def _check_data(kind: Kind, version: int, data: Any, declared_in: str = "") -> N
 
 
 def _time(text: str, field: str = "time") -> datetime:
+    """Parse RFC 3339. A leap second and the year 0, which `datetime` lacks, become the nearest time that it has."""
+    if text.startswith("0000-"):
+        return datetime.min.replace(tzinfo=UTC)
     try:
-        time = datetime.fromisoformat(text.upper())
+        time = datetime.fromisoformat(_LEAP_SECOND.sub("59.999999", text.upper()))
     except ValueError as error:
         raise BadEvent(field, f"RFC 3339 is needed, found {text!r}") from error
     if time.tzinfo is None:

@@ -8,7 +8,6 @@ JSON; in binary mode the attributes are in `ce_` headers. KINDS has this project
 import json
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Any
 from unittest.mock import Mock
 
 import pytest
@@ -56,13 +55,12 @@ def test_missing_subject_and_time_default_to_the_records_key_and_timestamp(
     assert open_record(record(value, headers), TYPES).subject == ""
 
 
-def test_non_json_data_is_an_error_only_for_a_handled_type() -> None:
+def test_data_that_is_not_the_json_it_claims_to_be_is_an_error_only_for_a_handled_type() -> None:
+    message = record(b"\xff", BINARY | {"content-type": b"application/json"})
     with pytest.raises(UnknownType):
-        open_record(record(b"\xff", BINARY), {"order.paid"})
-    others: list[dict[str, Any]] = [{"data": "text"}, {"data_base64": "AA=="}]
-    for message in (record(b"\xff", BINARY), *(record(json.dumps(PLACED | data).encode(), {}) for data in others)):
-        with pytest.raises(BadEvent, match="JSON"):
-            open_record(message, TYPES)
+        open_record(message, {"order.paid"})
+    with pytest.raises(BadEvent, match="not JSON"):
+        open_record(message, TYPES)
 
 
 def test_event_type_with_a_schema_needs_its_subject_as_the_key() -> None:
@@ -70,9 +68,11 @@ def test_event_type_with_a_schema_needs_its_subject_as_the_key() -> None:
         open_record(record(encode(History("100").create()), {}, b"7"), KINDS)
 
 
-def test_version_header_that_is_no_number_makes_a_bad_event() -> None:
+def test_version_header_that_is_no_number_is_an_error_for_a_type_with_a_schema() -> None:
+    fields = json.loads(encode(History("100").create())) | {"dataversion": "two"}
+    value = json.dumps(fields.pop("data")).encode()
     with pytest.raises(BadEvent, match="dataversion"):
-        open_record(record(None, BINARY | {"ce_dataversion": b"two"}), TYPES)
+        open_record(record(value, {f"ce_{name}": str(text).encode() for name, text in fields.items()}, b"100"), KINDS)
 
 
 def test_event_is_read_although_the_client_cannot_decode_the_name_of_a_header() -> None:

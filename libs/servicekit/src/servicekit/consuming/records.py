@@ -6,7 +6,6 @@ its key from a compacted topic.
 """
 
 import hashlib
-import re
 import uuid
 from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, field
@@ -15,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, Self, cast, runtime_checkable
 
 from servicekit.consuming.positions import Partition, Projection
-from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, UnknownType, format_time, parse_object, read_attributes
+from servicekit.envelope import KINDS, BadEvent, Envelope, UnknownType, format_time, parse_object, read_attributes
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
@@ -23,7 +22,6 @@ if TYPE_CHECKING:
 TOMBSTONE = "kafka.tombstone"
 """The event type by which a handler asks for the tombstones of a topic: the records that have a key and no value."""
 _PREFIX = "ce_"
-_NUMBER = re.compile("[0-9]{1,18}")
 Headers = list[tuple[str, bytes | str | None]]
 
 
@@ -145,11 +143,11 @@ def read_cloud_event(record: Record, types: Container[str]) -> Envelope:
     NewerVersion if the data is too new, and BadEvent if the event is invalid.
     """
     is_tombstone, headers = record.value is None, record._header_texts()
-    if is_tombstone and not (_is_binary(headers) and headers.get("ce_type", "") in types):
+    if is_tombstone and not (is_binary(record) and headers.get("ce_type", "") in types):
         if TOMBSTONE not in types or record.key is None:
             raise UnknownType(TOMBSTONE)
         return record.event(TOMBSTONE, {})
-    attributes = read_attributes(_fields(record.value, headers, types), types, partial(_defaults, record))
+    attributes = read_attributes(_fields(record, headers), types, partial(_defaults, record))
     envelope: Envelope = Envelope(
         **attributes,
         topic=record.topic,
@@ -167,25 +165,30 @@ def _defaults(record: Record) -> dict[str, str]:
     return {"subject": (record.key or b"").decode(errors="replace"), "time": format_time(record._time())}
 
 
-def _is_binary(headers: Mapping[str, str]) -> bool:
-    """Return whether a record with these headers is a CloudEvent in binary mode."""
-    return f"{_PREFIX}specversion" in headers and not headers.get("content-type", "").startswith("application/cloudevents")
+def is_binary(record: Record) -> bool:
+    """Return whether a record is a CloudEvent in binary mode. One in structured mode may have the same `ce_` headers."""
+    return record.header(f"{_PREFIX}specversion") is not None and not _media_type(record).startswith("application/cloudevents")
 
 
-def _fields(value: bytes | None, headers: Mapping[str, str], types: Container[str]) -> dict[str, Any]:
+def is_structured(record: Record) -> bool:
+    """Return whether a record's content type says that its value is a whole CloudEvent in JSON."""
+    return _media_type(record) == "application/cloudevents+json"
+
+
+def _media_type(record: Record) -> str:
+    """Return the record's content type without its parameters. Media types are case-insensitive."""
+    return (record.header("content-type") or "").partition(";")[0].strip().lower()
+
+
+def _fields(record: Record, headers: Mapping[str, str]) -> dict[str, Any]:
     """Return the event's attributes and data: from the value in structured mode, or also from the headers in binary mode."""
     # For tracing, prefer the header: it names the span that sent the record, a closer parent than the span in the event.
     context = {"traceparent": headers["traceparent"]} if "traceparent" in headers else {}
-    if not _is_binary(headers):
-        return parse_object(value) | context
-    fields: dict[str, Any] = {name.removeprefix(_PREFIX): text for name, text in headers.items() if name.startswith(_PREFIX)}
-    # The data of other types need not be JSON.
-    if "type" in fields and fields["type"] not in types:
-        raise UnknownType(fields["type"])
-    for name in fields.keys() & NUMBERS:  # The integer attributes, which headers carry as text.
-        if _NUMBER.fullmatch(fields[name]):
-            fields[name] = int(fields[name])
-    return fields | context | {"data": parse_object(value) if value else None}
+    if not is_binary(record):
+        return parse_object(record.value) | context
+    # Unlike the binding for HTTP, the one for Kafka has no percent-encoding.
+    attributes = {name.removeprefix(_PREFIX): text for name, text in headers.items() if name.startswith(_PREFIX)}
+    return attributes | context | {"datacontenttype": headers.get("content-type"), "data": record.value}
 
 
 def headers_of(message: "Message") -> Headers:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Container
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from servicekit.consuming.records import BadId, Record, read_cloud_event
+from servicekit.consuming.records import BadId, Record, is_binary, is_structured, read_cloud_event
 from servicekit.consuming.subscriptions import is_pattern, matches
 from servicekit.envelope import BadEvent, Envelope, UnknownType, parse_object
 
@@ -17,6 +17,13 @@ _ADVICE = "; if the topic has no CloudEvents, give it a decoder with @decodes"
 class _Registration:
     decoder: Decoder
     takes_tombstones: bool
+
+
+class _AnyType:
+    """The container of all event types."""
+
+    def __contains__(self, event_type: object) -> bool:
+        return True
 
 
 _decoders: dict[str, _Registration] = {}  # By the name of a topic, or by a regular expression.
@@ -50,7 +57,12 @@ def plain_json(record: Record, *, type: str | None = None, type_field: str = "ty
     The event's type is `type`, or else CloudEvents' header `ce_type`, or else the object's field `type_field`. `id_field` names
     the field that identifies the event, and not the thing that it is about, because a record that repeats an id is dropped as a
     duplicate. The header `ce_id` takes precedence. Raises BadEvent if the value is no JSON object, or lacks one of these fields.
+
+    A CloudEvent whose data is no JSON object is read as on a topic without a decoder.
     """
+    if is_structured(record) or (is_binary(record) and not _has_json_object(record)):
+        event = read_cloud_event(record, _AnyType())
+        return replace(event, type=type or event.type)
     data = parse_object(record.value)
     event_type = type or record.header("ce_type") or data.get(type_field)
     if not isinstance(event_type, str):
@@ -68,15 +80,43 @@ def plain_json(record: Record, *, type: str | None = None, type_field: str = "ty
 def decode(record: Record, types: Container[str]) -> Envelope:
     """Return the event in a record, by its topic's decoder or else as a CloudEvent. Raises UnknownType to have it skipped."""
     registration = _registration_for(record.topic)
-    if registration is None or _bypasses_decoder(record, registration):
-        try:
-            return read_cloud_event(record, types)
-        except BadEvent as error:
-            if registration is None and error.field in ("body", "specversion"):
-                raise BadEvent(error.field, str(error).removeprefix(f"{error.field}: "), _ADVICE) from error
-            raise
+    if registration is None:
+        return _read_without_decoder(record, types)
+    if record.value is None and not registration.takes_tombstones:
+        return read_cloud_event(record, types)
+    if record.value is not None and is_structured(record):
+        return _decode_whole_event(record, types, registration.decoder)
+    return _call(registration.decoder, record, types)
+
+
+def _read_without_decoder(record: Record, types: Container[str]) -> Envelope:
     try:
-        envelope = registration.decoder(record)
+        return read_cloud_event(record, types)
+    except BadEvent as error:
+        if error.field in ("body", "specversion"):
+            raise BadEvent(error.field, str(error).removeprefix(f"{error.field}: "), _ADVICE) from error
+        raise
+
+
+def _decode_whole_event(record: Record, types: Container[str], decoder: Decoder) -> Envelope:
+    """An event with a JSON object as its data, such as `publish` sends, bypasses the decoder. Any other may need decoding."""
+    try:
+        event = read_cloud_event(record, types)
+    except BadEvent as error:
+        if error.field != "specversion":
+            raise
+        return _call(decoder, record, types)  # The decoder may know another version of CloudEvents.
+    if isinstance(event.data, dict):
+        return event
+    # `Record.event` takes its defaults from these headers, so that a duplicate is recognized as in binary mode.
+    identity = {"ce_id": event.id, "ce_source": event.source, "ce_type": event.type, "ce_correlationid": event.correlationid}
+    headers = {**record.headers, **{name: text.encode() for name, text in identity.items()}}
+    return _call(decoder, replace(record, headers=headers), types)
+
+
+def _call(decoder: Decoder, record: Record, types: Container[str]) -> Envelope:
+    try:
+        envelope = decoder(record)
     except BadId as error:
         if error.event_type in types:
             raise
@@ -97,11 +137,12 @@ def topic_names() -> list[str]:
     return [name for name in _decoders if not is_pattern(name)]
 
 
-def _bypasses_decoder(record: Record, registration: _Registration) -> bool:
-    """Return whether a record bypasses its topic's decoder: a tombstone, or a whole CloudEvent such as `publish` sends."""
-    if record.value is None:
-        return not registration.takes_tombstones
-    return (record.header("content-type") or "").startswith("application/cloudevents+json")
+def _has_json_object(record: Record) -> bool:
+    try:
+        parse_object(record.value)
+    except BadEvent:
+        return False
+    return True
 
 
 def _registration_for(topic: str) -> _Registration | None:
