@@ -17,7 +17,7 @@ def test_an_encoded_event_matches_exactly_one_message_of_its_topic(event_type: s
     message = messages[f"{event_type}.v{kind.versions[-1]}"]
     assert message["examples"], "add a sample of this event to libs/events/src/board_events/samples"
     sample = decode(json.dumps(message["examples"][0]["payload"]).encode())
-    event = json.loads(encode(replace(sample, republished=sample.time, traceparent="a trace")))
+    event = json.loads(encode(replace(sample, causationid="1", republished=sample.time, traceparent="a trace")))
     assert event.keys() == message["payload"]["properties"].keys()
     event["data"]["field_of_a_later_release"] = 1
     assert [other for other in messages.values() if Draft7Validator(other["payload"]).is_valid(event)] == [message]

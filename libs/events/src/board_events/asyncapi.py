@@ -26,7 +26,11 @@ REQUIRED_ATTRIBUTES: Json = {
     "time": {"type": "string", "format": "date-time"},
     "subject": {"type": "string", "description": "The id of what the event is about, which is also the record's key."},
     "aggregate": {"type": "string", "description": "The part of the subject that has changed."},
-    "aggregateversion": {"type": "integer", "minimum": 1, "description": "The new version of that part."},
+    "aggregateversion": {
+        "type": ["integer", "string"],
+        "minimum": 1,
+        "description": "The new version of that part. From 2^31 on, it is a text of digits.",
+    },
     "correlationid": {"type": "string", "description": "The id of the request that led to the event."},
 }
 OPTIONAL_ATTRIBUTES: Json = {
