@@ -41,7 +41,7 @@ def test_record_gets_its_headers_and_partition_and_its_offset_is_recorded(partit
     assert (sent["partition"], sent["headers"]) == (partition, [content_type, ("a", str(partition))])
     report = Mock(partition=lambda: partition, offset=lambda: offset)
     producer.poll.side_effect = lambda seconds: sent["on_delivery"](None, report)
-    assert (delivery.advance(), delivery.is_done(), delivery.acknowledged) == (True, True, [0])
+    assert (delivery.advance(), delivery.is_done(), delivery.acknowledged) == (True, True, [row])
     assert delivery.placed == [(row, partition, offset)]
 
 
@@ -71,7 +71,7 @@ def test_a_pipelined_row_counts_only_after_all_older_ones_of_its_key() -> None:
         delivery.advance()
         for sent, offset in zip(take(producer), offsets, strict=True):
             sent["on_delivery"](None, report_at(offset))
-    assert (delivery.is_done(), delivery.acknowledged) == (True, [0, 4, 1, 5])
+    assert (delivery.is_done(), [row.id for row in delivery.acknowledged]) == (True, [0, 4, 1, 5])
 
 
 def test_pipelined_rows_follow_the_first_one_into_its_partition() -> None:
@@ -96,7 +96,7 @@ def test_the_rows_of_a_refused_batch_are_sent_again_one_at_a_time() -> None:
         assert (delivery.is_done(), delivery.advance(), delivery.advance()) == (False, False, False)
         (sent,) = take(producer)
         sent["on_delivery"](error, None)
-    assert (delivery.acknowledged, delivery.refused, delivery.errors) == ([0], {rows[1]: "MSG_SIZE_TOO_LARGE"}, [])
+    assert (delivery.acknowledged, delivery.refused, delivery.errors) == (rows[:1], {rows[1]: "MSG_SIZE_TOO_LARGE"}, [])
 
 
 @pytest.mark.parametrize(

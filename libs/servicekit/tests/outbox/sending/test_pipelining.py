@@ -227,6 +227,6 @@ def test_no_row_overtakes_one_that_did_not_fit_into_the_producers_queue(relay: R
     sender = pipelining.Pipelining(lambda: producer, relay._positions)
     outcome = sender.send(hot_rows(), relay._wait_for)
     assert broker.values("hot") == ["0", "1"]
-    assert (outcome.acknowledged, outcome.refused, outcome.errors) == ([0, 1], {}, [])
+    assert ([row.id for row in outcome.acknowledged], outcome.refused, outcome.errors) == ([0, 1], {}, [])
     assert producer.purged
     assert not sender.suits(hot_rows())

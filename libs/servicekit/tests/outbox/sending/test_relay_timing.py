@@ -171,7 +171,7 @@ def test_a_task_that_is_sent_during_the_shutdown_is_marked_and_the_next_one_wait
     def send(rows: list[OutboxEvent], delivery: Delivery) -> None:
         has_begun.set()
         may_end.wait(60)
-        delivery.acknowledged.append(rows[0].id)
+        delivery.acknowledged.append(rows[0])
 
     monkeypatch.setattr(task_sender, "send", send)
     for value in "ab":

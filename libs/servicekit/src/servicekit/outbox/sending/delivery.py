@@ -33,7 +33,7 @@ ChoosePartition = Callable[[str, bytes], int | None]
 class Delivery:
     """The state of one batch. Call `advance` until `is_done`, and then read the outcome:
 
-    - `acknowledged` has the ids of the rows that Kafka has stored, and `placed` has each one's partition and offset.
+    - `acknowledged` has the rows that Kafka has stored, and `placed` has each one's partition and offset.
     - `refused` maps each row that an immediate retry would not help to the name of its error.
     - `failed` has the rows with errors that are probably temporary, and `errors` has the messages of such errors.
     - `cause` is the first of these errors that the client has reported, as an exception.
@@ -48,7 +48,7 @@ class Delivery:
         headers: MoreHeaders = lambda row, partition: [],
         choose_partition: ChoosePartition = lambda topic, key: None,
     ) -> None:
-        self.acknowledged: list[int] = []
+        self.acknowledged: list[OutboxEvent] = []
         self.placed: list[tuple[OutboxEvent, int, int]] = []
         self.refused: dict[OutboxEvent, str] = {}
         self.errors: list[str] = []
@@ -126,7 +126,7 @@ class Delivery:
     def _acknowledge(self, rows: Rows, message: Message | None) -> None:
         """Record that Kafka has stored the first of `rows`, so that the next row of that key may go."""
         row = rows.popleft()
-        self.acknowledged.append(row.id)
+        self.acknowledged.append(row)
         if message is not None:  # A caller's own producer may report without one.
             self.placed.append((row, int(message.partition() or 0), int(message.offset() or 0)))
         if rows:

@@ -6,6 +6,7 @@ Delivery is at least once: an event can be sent more than once, but is never los
   transaction commits, so a lower id can become visible later.
 - Only the holder of the lease sends from an outbox. One that has stalled and lost it can still cause duplicates (`lease`).
 - A row is marked as sent only after all in-sync replicas have it (acks=all), and its offset is known.
+- A row is recognized by its id and its time of creation, because a failover can give the id to another row (`selection`).
 - A row is sent only when all older rows of its topic and key are acknowledged (`delivery`), or when the broker
   would refuse it without them (`pipelining`).
 - A row that Kafka refuses blocks only later rows of its topic and key (`refusals`).

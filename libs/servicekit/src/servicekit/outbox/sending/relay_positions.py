@@ -35,7 +35,11 @@ class RelayPositions:
             self._partitioner.refresh(producer, {row.topic for row in events})
         return delivery_class(producer, events, self._sending.headers, self._partitioner.choose)
 
-    def record(self, delivery: Delivery) -> None:
-        """Store the new positions. Call it in the transaction that marks the rows as sent."""
+    def record(self, sent: Sequence[OutboxEvent], placed: Sequence[tuple[OutboxEvent, int, int]]) -> None:
+        """Store the positions of the rows `sent`, in the transaction that marks them. `placed` is that of their delivery.
+
+        A row that the database has lost gets none, so that its record in Kafka reveals the loss.
+        """
         if self._sending is not None:
-            self._sending.record(delivery.acknowledged, delivery.placed)
+            ids = {row.id for row in sent}
+            self._sending.record(list(ids), [(row, number, offset) for row, number, offset in placed if row.id in ids])

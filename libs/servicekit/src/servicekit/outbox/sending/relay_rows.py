@@ -24,7 +24,8 @@ BATCH_ROWS = 500
 BATCH_BYTES = 8 << 20
 KEEP = timedelta(days=1)  # How long sent events and idempotency keys are kept.
 _ANY_UNSENT_ROW = "SELECT id FROM outbox_event WHERE sent_at IS NULL LIMIT 1"
-_MARK_AS_SENT = "UPDATE outbox_event SET sent_at = %s, refusal = '', retry_at = NULL WHERE id IN ({})"
+_MARK_AS_SENT = "UPDATE outbox_event SET sent_at = %s, refusal = '', retry_at = NULL WHERE {}"
+_IDS = "SELECT id FROM outbox_event WHERE {}"
 
 
 class RelayRows:
@@ -73,19 +74,33 @@ class RelayRows:
     def mark(self, delivery: Delivery, positions: RelayPositions | None = None) -> None:
         """Mark the rows of a delivery as sent or refused, and store their `positions` in Kafka, in one transaction.
 
-        If the process dies before this, the rows are sent again.
+        If the process dies before this, the rows are sent again. Rows that a failover has lost meanwhile are left out.
         """
         if delivery.acknowledged:
             crash_points.reach("outbox.after-send-before-mark")
         if delivery.acknowledged or delivery.refused:
             with write_lock(self._alias), transaction.atomic(self._alias):
-                now, ids = connections[self._alias].ops.adapt_datetimefield_value(timezone.now()), delivery.acknowledged
-                plain_sql.execute(_MARK_AS_SENT.format(plain_sql.places(ids)), now, *ids, using=self._alias)
-                refusals.mark(delivery.refused, self._alias)
+                sent = self._mark_as_sent(delivery.acknowledged)
+                refusals.mark({row: delivery.refused[row] for row in self._still_stored(delivery.refused)}, self._alias)
                 if positions is not None:
-                    positions.record(delivery)
+                    positions.record(sent, delivery.placed)
         if delivery.refused or self._refused:
             self._refused = refusals.summary(self._alias)
+
+    def _mark_as_sent(self, rows: list[OutboxEvent]) -> list[OutboxEvent]:
+        """Mark those of the rows that the database still has, and return them."""
+        now = connections[self._alias].ops.adapt_datetimefield_value(timezone.now())
+        condition, values = selection.where_same(rows)
+        count = plain_sql.execute(_MARK_AS_SENT.format(condition), now, *values, using=self._alias)
+        return rows if count == len(rows) else self._still_stored(rows)
+
+    def _still_stored(self, rows: Collection[OutboxEvent]) -> list[OutboxEvent]:
+        """Return those of the rows that the database still has. For the rest of the transaction, their ids identify them."""
+        if not rows:
+            return []
+        condition, values = selection.where_same(rows)
+        ids = {row_id for (row_id,) in plain_sql.rows(_IDS.format(condition), *values, using=self._alias)}
+        return [row for row in rows if row.id in ids]
 
     def prune_if_due(self) -> None:
         self._pruning.prune_if_due()

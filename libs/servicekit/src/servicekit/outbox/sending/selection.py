@@ -18,7 +18,7 @@ from servicekit.outbox.refusals import EVENT_RETRY_SECONDS, refused
 # The last column says whether the table has any refused row, which saves each batch a query.
 _OLDEST_UNSENT_SIZES = """SELECT id, topic, LENGTH(value), EXISTS (SELECT 1 FROM outbox_event WHERE retry_at IS NOT NULL)
     FROM outbox_event WHERE sent_at IS NULL ORDER BY id LIMIT %s"""
-_UNSENT_ROWS = """SELECT id, topic, "key", value, refusal, retry_at FROM outbox_event
+_UNSENT_ROWS = """SELECT id, topic, "key", value, refusal, retry_at, CAST(created_at AS TEXT) AS created_text FROM outbox_event
     WHERE sent_at IS NULL AND id IN ({}) ORDER BY id"""
 _Candidate = tuple[int, str, int]  # A row's id, its topic, and the size of its value in bytes.
 
@@ -43,6 +43,18 @@ def sendable(
     if not ids:
         return []
     return list(OutboxEvent.objects.db_manager(alias).raw(_UNSENT_ROWS.format(plain_sql.places(ids)), ids))
+
+
+def where_same(rows: Collection[OutboxEvent]) -> tuple[str, list[object]]:
+    """Return an SQL condition, with its values, that matches these rows of `sendable` and no others.
+
+    The id is not enough: after a failover, a standby that lacks the last rows gives their ids to new ones. Those have other
+    times of creation. The times are compared as the database's own texts, which need no conversion and lose nothing in one.
+    """
+    places = plain_sql.places(rows)
+    ids = [row.id for row in rows]
+    times = [row.created_text for row in rows]  # type: ignore[attr-defined]
+    return f"id IN ({places}) AND CAST(created_at AS TEXT) IN ({places})", [*ids, *times]
 
 
 def _candidates(limit: int, alias: str, failing_topics: Collection[str], *, tasks: bool | None) -> list[Iterable[_Candidate]]:

@@ -46,7 +46,7 @@ def send(rows: Sequence[OutboxEvent], delivery: Delivery) -> None:
         except (Exception, SystemExit) as error:  # noqa: BLE001
             delivery.refused[row] = refusals.of_exception(row, error)
         else:
-            delivery.acknowledged.append(row.id)
+            delivery.acknowledged.append(row)
 
 
 class _Batch:
