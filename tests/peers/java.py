@@ -21,6 +21,8 @@ from pathlib import Path
 VERSION = "4.3.1"
 LOG4J_VERSION = "2.25.1"
 JUNIT_VERSION = "5.13.1"
+CLOUDEVENTS_VERSION = "5.1.0"
+CLOUDEVENTS_KAFKA_VERSION = "4.0.1"
 DOWNLOAD_TIMEOUT_SECONDS = 600
 COMPILE_TIMEOUT_SECONDS = 300
 END_TIMEOUT_SECONDS = 30
@@ -84,6 +86,14 @@ def jars_of_testcontainers(artifact: str, version: str) -> list[Path]:
     """Testcontainers' Kafka module, Kafka's client and what they need, downloaded on first use."""
     wanted = [("org.testcontainers", artifact, version), ("org.apache.kafka", "kafka-clients", VERSION)]
     return sorted(_downloaded(_cache() / f"testcontainers-{version}-{VERSION}", wanted).glob("*.jar"))
+
+
+def cloudevents_jars() -> list[Path]:
+    """The CloudEvents SDK with its JSON format and its Kafka binding, downloaded on first use."""
+    wanted = [("io.cloudevents", name, CLOUDEVENTS_VERSION) for name in ("cloudevents-core", "cloudevents-json-jackson")]
+    wanted += [("io.cloudevents", "cloudevents-kafka", CLOUDEVENTS_KAFKA_VERSION), ("org.apache.kafka", "kafka-clients", VERSION)]
+    home = _cache() / f"cloudevents-{CLOUDEVENTS_VERSION}-{CLOUDEVENTS_KAFKA_VERSION}-{VERSION}"
+    return sorted(_downloaded(home, wanted).glob("*.jar"))
 
 
 def _downloaded(home: Path, wanted: Sequence[tuple[str, ...]]) -> Path:
