@@ -16,6 +16,8 @@ from typing import Any
 import pytest
 from board_events import article
 from django.db import connection, transaction
+from django.db.models.expressions import DatabaseDefault
+from django.db.models.functions import Now
 from django.db.transaction import TransactionManagementError
 from fake_broker import FakeBroker
 from servicekit.correlation import correlated
@@ -23,7 +25,7 @@ from servicekit.envelope import BadEvent, decode
 from servicekit.outbox import publishing
 from servicekit.outbox.changes import Changes
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.publishing import NewEvent, now, publish, unit_of_work
+from servicekit.outbox.publishing import NewEvent, now, outbox_row, publish, publish_all, unit_of_work
 from servicekit.outbox.sending.relay import Relay
 
 pytestmark = pytest.mark.usefixtures("database")
@@ -220,10 +222,26 @@ def test_a_subject_of_any_length_is_the_key_of_its_record(subject: str) -> None:
     assert [json.loads(value)["data"]["number"] for value in broker.values(subject)] == [0, 1, 2]
 
 
-def test_an_event_without_a_subject_is_written_with_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.parametrize("options", [{"data": {}}, {"data": b"", "bare": True}, {"data": None, "tombstone": True}])
+@pytest.mark.parametrize("subject", [None, "", (7, None), OutboxEvent(), DatabaseDefault(Now())], ids=range(5))
+def test_the_id_of_an_unsaved_row_is_no_subject(subject: Any, options: dict[str, Any]) -> None:
+    event = NewEvent("order.placed", subject, topic="orders", **options)
     with transaction.atomic():
-        publish(NewEvent("cache.flushed", None, {}, topic="caches"))
-    assert OutboxEvent.objects.get().key == "None" and "save the row before" in caplog.text
+        for call in (lambda: publish(event), lambda: publish_all([(liked(), TIME), (event, TIME)])):
+            with pytest.raises(BadEvent, match=r"^subject: .* needs one"):
+                call()
+    assert not OutboxEvent.objects.exists()
+
+
+@pytest.mark.parametrize("subject", [0, "None", (7, "")])
+def test_a_subject_may_only_look_missing(subject: Any) -> None:
+    assert outbox_row(NewEvent("order.placed", subject, {}, topic="orders"), TIME).key == str(subject)
+
+
+@pytest.mark.parametrize("source", ["my shop", "100%", "shop:", "my_shop:1", "a#b#c", "shop[1]", "{shop}", "shop\n"])
+def test_a_source_must_be_a_uri_reference(source: str) -> None:
+    with pytest.raises(BadEvent, match=r"^source: a URI reference"):
+        outbox_row(NewEvent("order.placed", 7, {}, topic="orders", source=source), TIME)
 
 
 def containing_itself() -> dict[str, Any]:

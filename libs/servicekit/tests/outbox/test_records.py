@@ -109,7 +109,7 @@ def test_records_with_equal_values_have_different_digests(options: dict[str, Any
         ({"data": None, "bare": True}, "data: .* say tombstone=True"),
         ({"data": {}, "tombstone": True}, "data: a tombstone needs None, found dict"),
         ({"subject": None, **TOMBSTONE}, "subject: a tombstone needs one"),
-        ({"subject": "", **TOMBSTONE}, "subject: a text is needed"),
+        ({"subject": "", **TOMBSTONE}, "subject: a tombstone needs one"),
         ({"data": b"\0"}, "data: .* say bare=True"),
         ({"data": "a text", "bare": True}, "data: a JSON object is needed, found str"),
         ({"data": {"total": float("nan")}, "bare": True}, "data.total: "),

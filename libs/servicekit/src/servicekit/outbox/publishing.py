@@ -20,6 +20,7 @@ from servicekit.correlation import require_id
 from servicekit.db.sqlite_lock import after_unlock, write_lock
 from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, encode, topic_of
 from servicekit.outbox import databases, keys, records, version_notes
+from servicekit.outbox.attributes import check_source, check_subject
 from servicekit.outbox.changes import changes
 from servicekit.outbox.headers import encode_headers
 from servicekit.outbox.models import OutboxEvent
@@ -35,7 +36,7 @@ log = logging.getLogger(__name__)
 MESSAGE_MAX_BYTES = 1_000_000
 RECORD_OVERHEAD_BYTES = 200
 _HEADER_OVERHEAD_BYTES = 10  # The lengths of a header's name and value are varints of up to five bytes.
-_HEADER_NUMBER_MAX = 10**18 - 1  # Consumers read a number of up to 18 digits from a header (`consuming.records`).
+_HEADER_NUMBER_MAX = 10**18 - 1  # Consumers of release 1.4.0 read a number of up to 18 digits from a header.
 _INSERT_ROWS = 500  # How many rows `publish_all` holds in memory at a time.
 # Kafka's rule for topic names (org.apache.kafka.common.internals.Topic).
 _TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
@@ -148,19 +149,17 @@ def _try_to_wake_relay() -> None:
 
 def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None = None) -> OutboxEvent:
     """Wrap the event in its envelope, and return an unsaved outbox row. Raises ValueError and BadEvent as `publish` does."""
-    subject: object = event.subject
-    if subject is None and event.tombstone:
-        raise BadEvent("subject", "a tombstone needs one, found None; publish it before `delete()`, which clears the row's id")
-    if subject is None:
-        log.warning('an event of type %s gets the subject "None"; save the row before you publish its event', event.type)
+    source = event.source or service_name()
+    check_source(source)
+    check_subject(event.subject, is_tombstone=event.tombstone)
     aggregate, version = _aggregate_of(event)
     envelope = Envelope(
         id=str(uuid.uuid4()),
-        source=event.source or service_name(),
+        source=source,
         type=event.type,
         dataversion=event.dataversion,
         time=time,
-        subject=str(subject),
+        subject=str(event.subject),
         aggregate=aggregate,
         aggregateversion=version,
         correlationid=require_id(),
