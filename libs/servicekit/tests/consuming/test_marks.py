@@ -31,6 +31,13 @@ def test_of_overlapping_republishes_the_one_that_began_last_decides_the_cut() ->
     assert cuts == [None, None, None, 2, 2]
 
 
+def test_an_event_whose_data_is_no_object_is_no_mark() -> None:
+    coverage = marks.Coverage(("orders", 0), 0)
+    value = encode(mark(marks.INCOMPLETE, "1")).replace(b'{"run":"1"}', b"[]")
+    coverage.take(Message(topic="orders", partition=0, offset=0, value=value))
+    assert coverage.lack() is None
+
+
 @pytest.mark.parametrize(("is_refused", "cause"), [(True, "NOT_ENOUGH_REPLICAS"), (False, "_TIMED_OUT")])
 def test_mark_that_reaches_only_some_partitions_is_an_error(is_refused: bool, cause: str) -> None:
     def produce(topic, value, key, partition, headers, on_delivery) -> None:

@@ -79,6 +79,8 @@ class Coverage:
             mark = open_record(message, TYPES)
         except (UnknownType, BadEvent):
             return
+        if not isinstance(mark.data, dict):  # Another producer has used the type of a mark for something else.
+            return
         mark_at_offset = _MarkAtOffset(int(message.offset() or 0), mark)
         republish = (mark.source, str(mark.data.get("run")))
         if mark.type == BEGAN:
