@@ -11,6 +11,7 @@ from unittest.mock import Mock
 import pytest
 from confluent_kafka import KafkaError
 from django.db import transaction
+from django.utils import timezone
 from fake_broker import FakeBroker
 from kombu.exceptions import OperationalError
 from servicekit.db import plain_sql
@@ -21,6 +22,7 @@ from servicekit.outbox.sending.relay import Relay
 from servicekit.outbox.sending.relay_positions import RelayPositions
 from servicekit.outbox.sending.relay_rows import RelayRows
 from servicekit.tasks import jobs
+from servicekit.upkeep.republishing.run import _Run
 
 pytestmark = pytest.mark.usefixtures("database")
 
@@ -78,6 +80,17 @@ def test_a_lost_row_gets_no_position_so_that_its_record_reveals_the_loss(monkeyp
     lost.delete()
     rows.mark(delivery, positions)
     assert (position_table.standing().highest_sent, position_table.positions()["orders", 0].sent) == (kept.id, 1)
+
+
+def test_a_republish_deletes_no_new_row_with_the_id_of_one_that_it_has_waited_for() -> None:
+    sent, lost = (write_event(name, sent_at=timezone.now()) for name in ("sent", "lost"))
+
+    def fail_over(last_id: int) -> None:
+        OutboxEvent.objects.filter(id=last_id).delete()
+        write_event("new", id=last_id)
+
+    _Run._remove_when_sent(Mock(_wait_until_sent=fail_over), [sent.id, lost.id])
+    assert OutboxEvent.objects.get().key == "new"
 
 
 def test_a_row_whose_time_another_program_has_written_is_marked() -> None:

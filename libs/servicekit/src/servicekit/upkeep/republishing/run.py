@@ -316,7 +316,8 @@ class _Run:
         if row_ids:
             self._wait_until_sent(max(row_ids))
             with write_lock():
-                OutboxEvent.objects.filter(id__in=row_ids).delete()
+                # After a failover of the database, new rows can have these ids.
+                OutboxEvent.objects.filter(id__in=row_ids, sent_at__isnull=False).delete()
 
     def _wait_until_sent(self, last_id: int) -> None:
         unsent = OutboxEvent.objects.filter(sent_at__isnull=True, id__lte=last_id)
