@@ -42,19 +42,23 @@ def sendable(
     ids = [row_id for candidates in kinds for row_id in _take_bytes(candidates, bytes_max)]
     if not ids:
         return []
-    return list(OutboxEvent.objects.db_manager(alias).raw(_UNSENT_ROWS.format(plain_sql.places(ids)), ids))
+    return list(OutboxEvent.objects.db_manager(alias).raw(_UNSENT_ROWS.format(_literals(ids))))
 
 
-def where_same(rows: Collection[OutboxEvent]) -> tuple[str, list[object]]:
+def where_same(rows: Collection[OutboxEvent]) -> tuple[str, list[str]]:
     """Return an SQL condition, with its values, that matches these rows of `sendable` and no others.
 
     The id is not enough: after a failover, a standby that lacks the last rows gives their ids to new ones. Those have other
     times of creation. The times are compared as the database's own texts, which need no conversion and lose nothing in one.
     """
-    places = plain_sql.places(rows)
-    ids = [row.id for row in rows]
+    ids = _literals(row.id for row in rows)
     times = [row.created_text for row in rows]  # type: ignore[attr-defined]
-    return f"id IN ({places}) AND CAST(created_at AS TEXT) IN ({places})", [*ids, *times]
+    return f"id IN ({ids}) AND CAST(created_at AS TEXT) IN ({plain_sql.places(times)})", times
+
+
+def _literals(ids: Iterable[int]) -> str:
+    """Format ids for an `IN (...)` clause. Integers are safe in SQL, and hundreds of placeholders take milliseconds to bind."""
+    return ", ".join(f"{row_id:d}" for row_id in ids) or "NULL"
 
 
 def _candidates(limit: int, alias: str, failing_topics: Collection[str], *, tasks: bool | None) -> list[Iterable[_Candidate]]:
