@@ -15,21 +15,15 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any, NamedTuple
 
-from tinykraft_wire.protocol.messages.delete_records import (
-    DeleteRecordsPartition,
-    DeleteRecordsRequest,
-    DeleteRecordsResponse,
-    DeleteRecordsTopic,
-)
 from tinykraft_wire.record.records import Record
 
 from tinykraft_celery.cluster import Cluster, Placement
-from tinykraft_celery.errors import NotAllowed, Refused, check
+from tinykraft_celery.errors import NotAllowed, Refused
 from tinykraft_celery.kafka.configs import describe, raise_size_limit, turn_on_fsync
 from tinykraft_celery.kafka.groups import RESET, prepare_group, progress_of, require_share_groups
 from tinykraft_celery.kafka.producer import Outgoing, Producer
 from tinykraft_celery.kafka.reader import EARLIEST, Table, offset_of
-from tinykraft_celery.link import REQUEST_TIMEOUT_S
+from tinykraft_celery.kafka.retention import END, delete_before, lift_default_retention
 from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
 from tinykraft_celery.tasks import records
@@ -87,7 +81,7 @@ def can_create(options: Options, name: str) -> bool:
 
 
 def create_topic(cluster: Cluster, topic: Topic) -> None:
-    """Create a topic. If it exists, raise its size limit to that of the options and turn on fsync, or warn if that is refused."""
+    """Create a topic. If it exists, update its size limit, its retention and its fsync, or warn of what is refused."""
     is_new = cluster.persist(partial(cluster.find, topic)) is None
     cluster.persist(partial(cluster.place, topic))
     if cluster.options.create and not is_new:
@@ -95,6 +89,10 @@ def create_topic(cluster: Cluster, topic: Topic) -> None:
             cluster.persist(lambda: raise_size_limit(cluster, cluster.place(topic), size_limit(cluster.options)))
         except Refused as error:
             log.warning("The size limit of topic %s stays as it is: %s", topic.name, error)
+        try:
+            cluster.persist(partial(lift_default_retention, cluster, topic))
+        except Refused as error:
+            log.warning("Topic %s may delete old records that are still needed: %s", topic.name, error)
     if cluster.options.create and not is_new and topic.is_durable:
         try:
             cluster.persist(lambda: turn_on_fsync(cluster, cluster.place(topic)))
@@ -248,8 +246,4 @@ class Queue:
         """Delete all records of the queue's topics. Their share groups then continue at the new log start offset."""
         for placement in self._placements():
             for partition in range(len(placement.leaders)):
-                to_the_end = DeleteRecordsPartition(partition_index=partition, offset=-1)
-                topic = DeleteRecordsTopic(name=placement.name, partitions=[to_the_end])
-                request = DeleteRecordsRequest(topics=[topic], timeout_ms=int(REQUEST_TIMEOUT_S * 1000))
-                result = self._cluster.ask(placement.leader(partition), request, DeleteRecordsResponse).topics[0].partitions[0]
-                check(result.error_code, "Delete", f"topic {placement.name}")
+                delete_before(self._cluster, placement, partition, END)

@@ -8,12 +8,11 @@ from typing import Any
 from tinykraft_wire import __version__
 
 from tinykraft_celery.admin import Counts, Queue, create_topic
-from tinykraft_celery.channels.revocations import revocations_topic
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import Refused, TransportError
 from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
-from tinykraft_celery.topics import Topic, bindings_topic, exchange_topic
+from tinykraft_celery.topics import Topic, bindings_topic, exchange_topic, revocations_topic
 
 # The exchanges of remote control, its replies, events, and `rpc://` results.
 CELERY_EXCHANGES = ("celery.pidbox", "reply.celery.pidbox", "celeryev", "")

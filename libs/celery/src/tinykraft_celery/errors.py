@@ -43,6 +43,7 @@ _FIXES = {
     ErrorCode.GROUP_MAX_SIZE_REACHED: "run fewer workers, or raise group.share.max.size on the brokers",
     ErrorCode.SHARE_SESSION_LIMIT_REACHED: "raise group.share.max.share.sessions on the brokers",
     ErrorCode.INVALID_REPLICATION_FACTOR: "lower the option replication_factor",
+    ErrorCode.POLICY_VIOLATION: "if the cluster demands a limited retention, set the option retention_days",
     ErrorCode.GROUP_ID_NOT_FOUND: "if a group of another type has this name, delete it or choose another namespace",
 }
 

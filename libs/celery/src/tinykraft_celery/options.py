@@ -73,7 +73,7 @@ class Options:
     create: bool = True  # Whether the transport may create topics and change their settings.
     priorities: bool = True
     replication_factor: int | None = None
-    retention_days: float = 14
+    retention_days: float | None = None  # Without it, a task is kept until it is finished or discarded.
     send_timeout: float = 15  # Apache Kafka takes some 10 s to replace a leader that was killed.
     idle_wait: float = 0.4  # How long an idle worker's fetch waits for a task.
     max_deliveries: int = 5

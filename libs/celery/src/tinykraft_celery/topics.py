@@ -15,6 +15,8 @@ NAME_MAX = 160
 # Room for a record's key and headers. With the default max_task_bytes it makes 1,048,588, Kafka's default max.message.bytes.
 RECORD_ROOM_BYTES = 48_588
 _HOUR_MS = 3_600_000
+DAY_MS = 24 * _HOUR_MS
+UNLIMITED = "-1"  # As a value of retention.ms or retention.bytes.
 # With the value 1, a broker fsyncs a record before it acknowledges it. Apache Kafka's default is never to wait for that.
 FLUSH_MESSAGES, FLUSH_NEVER = "flush.messages", str(2**63 - 1)
 
@@ -39,20 +41,27 @@ class QueueTopics:
 
     @classmethod
     def of(cls, options: Options, queue: str) -> "QueueTopics":
-        retention = {"retention.ms": int(options.retention_days * 24 * _HOUR_MS), "segment.ms": 24 * _HOUR_MS}
+        # This segment.ms must differ from a day, by which `kafka/retention.py` recognizes the topics of 1.x.
+        retention = {"retention.ms": _retention_ms(options), "segment.ms": 12 * _HOUR_MS}
+        # A discarded task leaves the disk even if too few others follow to start a compaction.
+        dead = {"cleanup.policy": "compact,delete", "max.compaction.lag.ms": DAY_MS}
         compacted = {"min.compaction.lag.ms": 60_000, "segment.bytes": 64 << 20}
         # The KIND in the name of each level's topic: queue, queue3, queue6, queue9 and due.
         kinds = {level: f"queue{level or ''}" for level in LEVELS} | {DUE: "due"} if options.priorities else {0: "queue"}
         return cls(
             {level: _topic(options, kind, queue, {"cleanup.policy": "delete", **retention}) for level, kind in kinds.items()},
             _topic(options, "delayed", queue, {"cleanup.policy": "compact", "segment.ms": _HOUR_MS, **compacted}),
-            _topic(options, "dead", queue, {"cleanup.policy": "compact,delete", **retention, **compacted}),
+            _topic(options, "dead", queue, {**dead, **retention, **compacted}),
         )
 
     @property
     def always(self) -> tuple[Topic, ...]:
         """The topics that every queue needs, even without priorities."""
         return self.waiting[0], self.delayed, self.dead
+
+    @property
+    def every(self) -> tuple[Topic, ...]:
+        return *self.waiting.values(), self.delayed, self.dead
 
     def level_of(self, priority: int) -> int:
         return max(level for level in self.waiting if level <= max(priority, 0) and level != DUE)
@@ -64,9 +73,23 @@ def exchange_topic(options: Options, exchange: str) -> Topic:
     return _topic(options, "exchange", exchange or "amq.default", configs)
 
 
+def revocations_topic(options: Options, exchange: str) -> Topic:
+    """Return the topic for the revocations of this control exchange. Each record has the id of one task as its key.
+
+    A revocation must last as long as its task may wait, so the topic is limited by size, to over 500,000 ids.
+    """
+    retention = {"retention.ms": _retention_ms(options), "retention.bytes": 64 << 20}
+    segments = {"segment.ms": 7 * DAY_MS, "segment.bytes": 16 << 20}
+    return _topic(options, "exchange", f"{exchange}.revoked", {"cleanup.policy": "delete", **retention, **segments})
+
+
 def bindings_topic(options: Options) -> Topic:
     """Return the topic that stores the bindings of all durable queues of the namespace."""
-    return _topic(options, "bindings", "all", {"cleanup.policy": "compact", "segment.ms": 24 * _HOUR_MS})
+    return _topic(options, "bindings", "all", {"cleanup.policy": "compact", "segment.ms": DAY_MS})
+
+
+def _retention_ms(options: Options) -> str:
+    return UNLIMITED if options.retention_days is None else str(int(options.retention_days * DAY_MS))
 
 
 def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -> Topic:
@@ -77,7 +100,7 @@ def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -
     if legal_name != name:
         topic_name += "-" + _digest(name)
     # retention.bytes is unlimited, because a cluster-wide size limit would delete waiting tasks.
-    configs = {**configs, "retention.bytes": -1, "max.message.bytes": size_limit(options)}
+    configs = {"retention.bytes": UNLIMITED, **configs, "max.message.bytes": size_limit(options)}
     return Topic(topic_name, tuple((key, str(value)) for key, value in configs.items()), fallback, is_durable=kind != "exchange")
 
 

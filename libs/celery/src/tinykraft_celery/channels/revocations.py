@@ -10,7 +10,6 @@ arrives. A task that is sent later with the same id runs. To tell them apart, ea
 import re
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from typing import Any
 
 from kombu.serialization import loads
@@ -20,20 +19,11 @@ from tinykraft_celery.errors import Refused
 from tinykraft_celery.kafka.producer import Outgoing, Producer
 from tinykraft_celery.kafka.reader import Reader
 from tinykraft_celery.loop import log
-from tinykraft_celery.options import Options
-from tinykraft_celery.topics import Topic, exchange_topic
+from tinykraft_celery.topics import Topic, revocations_topic
 
 CONTROL_EXCHANGE = re.compile(r"(?!reply\.).*\.pidbox")  # Celery's exchange for remote control, but not the one for its replies.
-DAY_MS = 86_400_000
 # The property of a task's message that says when it was sent, in seconds since 1970. Earlier releases do not set it.
 SENT_AT = "sent_at"
-
-
-def revocations_topic(options: Options, exchange: str) -> Topic:
-    """Return the topic for the revocations of this control exchange. Each record has the id of one task as its key."""
-    topic = exchange_topic(options, f"{exchange}.revoked")
-    retention = {"retention.ms": str(int(options.retention_days * DAY_MS)), "segment.ms": str(DAY_MS)}
-    return replace(topic, configs=tuple((dict(topic.configs) | retention).items()))
 
 
 def store(producer: Producer, exchange: str, message: Mapping[str, Any]) -> None:

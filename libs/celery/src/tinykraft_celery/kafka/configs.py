@@ -3,6 +3,7 @@
 from tinykraft_wire.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
+    DescribeConfigsResourceResult,
     DescribeConfigsResponse,
 )
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
@@ -19,14 +20,25 @@ from tinykraft_celery.topics import FLUSH_MESSAGES, FLUSH_NEVER
 
 RESOURCE_TYPES = {"topic": 2, "group": 32}  # The codes of Kafka's protocol.
 SIZE_LIMIT = "max.message.bytes"
+_SET_ON_TOPIC = 1  # Kafka's ConfigSource.DYNAMIC_TOPIC_CONFIG.
 
 
 def describe(cluster: Cluster, broker: Address, kind: str, name: str, keys: list[str]) -> dict[str, str | None]:
     """Return these settings as one broker sees them. `kind` is "topic" or "group"."""
+    return {config.name: config.value for config in _describe(cluster, broker, kind, name, keys)}
+
+
+def overrides_of(cluster: Cluster, placement: Placement, keys: list[str]) -> dict[str, str | None]:
+    """Return those of these settings that the topic has itself, and does not inherit from its broker."""
+    found = _describe(cluster, placement.leader(), "topic", placement.name, keys)
+    return {config.name: config.value for config in found if config.config_source == _SET_ON_TOPIC}
+
+
+def _describe(cluster: Cluster, broker: Address, kind: str, name: str, keys: list[str]) -> list[DescribeConfigsResourceResult]:
     resource = DescribeConfigsResource(resource_type=RESOURCE_TYPES[kind], resource_name=name, configuration_keys=keys)
     result = cluster.ask(broker, DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse).results[0]
     check(result.error_code, "DescribeConfigs", f"{kind} {name}")
-    return {config.name: config.value for config in result.configs}
+    return result.configs
 
 
 def alter(cluster: Cluster, kind: str, name: str, settings: dict[str, str]) -> None:

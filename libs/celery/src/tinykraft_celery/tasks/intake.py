@@ -24,6 +24,7 @@ from tinykraft_celery.link import time_left, within
 from tinykraft_celery.loop import NEVER, log
 from tinykraft_celery.tasks import records
 from tinykraft_celery.tasks.in_flight import Delivery, InFlightTasks, Subscription
+from tinykraft_celery.tasks.janitor import Janitor
 from tinykraft_celery.tasks.scheduler import Scheduler
 from tinykraft_celery.threads import new_mutex
 from tinykraft_celery.topics import DUE, LEVELS, QueueTopics
@@ -50,6 +51,8 @@ class Intake:
         self._in_flight.loop.start()
         self._subscriptions: dict[str, Subscription] = {}  # The key is the name of the share group.
         self._schedulers: dict[str, Scheduler] = {}  # By queue. Each moves delayed tasks to its queue when they are due.
+        self._janitor = Janitor(self._cluster)
+        self._janitor.loop.start()
         self._consumed: set[str] = set()
         self._prefetched: dict[int, deque[Delivery]] = {level: deque() for level in (DUE, *reversed(LEVELS))}
         self._limit = UNLIMITED
@@ -70,6 +73,7 @@ class Intake:
             on_level = partial(self._subscribe, queue, topics=topics)
             self._schedulers[queue] = Scheduler(self._producer, topics, on_level, partial(self._has_backlog, queue))
             self._schedulers[queue].loop.start()
+            self._janitor.add(topics)
         with self._mutex:
             self._consumed.add(queue)
             self._wake_sessions()
@@ -159,6 +163,7 @@ class Intake:
     def close(self) -> None:
         """Give back all tasks and leave the groups. If the brokers do not respond in time, they release the tasks themselves."""
         with within(CLOSE_TIMEOUT_S):  # one deadline for the whole block, which `time_left` counts down
+            self._janitor.loop.stop()
             for scheduler in self._schedulers.values():
                 scheduler.stop()
             with self._mutex:
@@ -175,7 +180,7 @@ class Intake:
             self._in_flight.loop.stop()
             for subscription in self._subscriptions.values():
                 subscription.member.close()
-            for loop in (self._in_flight.loop, *(scheduler.loop for scheduler in self._schedulers.values())):
+            for loop in (self._in_flight.loop, self._janitor.loop, *(scheduler.loop for scheduler in self._schedulers.values())):
                 loop.join(time_left())
 
     def _is_settled(self) -> bool:

@@ -8,12 +8,15 @@ from typing import Any
 
 from tinykraft_wire.protocol.types import UUID
 
-from tinykraft_celery.errors import TaskTooLarge
+from tinykraft_celery.errors import TaskTooLarge, TransportError
 from tinykraft_celery.kafka.producer import Outgoing, Producer
+from tinykraft_celery.kafka.retention import lift_default_retention
+from tinykraft_celery.link import within
 from tinykraft_celery.tasks import records
 from tinykraft_celery.topics import QueueTopics
 
 DELAY_MIN_S = 1.0  # A task that is due sooner waits in the worker.
+RETENTION_TIMEOUT_S = 2.0
 
 
 class Sender:
@@ -23,6 +26,7 @@ class Sender:
         self._producer, self._options = producer, producer.cluster.options
         self._topics: dict[str, QueueTopics] = {}
         self._announced: set[UUID] = set()  # The ids of the topics of priority levels.
+        self._checked: set[tuple[str, int]] = set()  # The queues and levels whose retention was looked at.
 
     def send(self, queue: str, value: bytes, headers: Mapping[str, Any], priority: int) -> None:
         """Send a task. `value` is kombu's envelope, and `headers` are Celery's headers from that envelope."""
@@ -31,6 +35,15 @@ class Sender:
         self._announce(topics, level)
         self._write(topics, level, value, headers)
         self._announce(topics, level)  # Only the write may have shown that the cluster has lost the topic and its announcement.
+        if (queue, level) not in self._checked:
+            self._checked.add((queue, level))
+            self._lift_default_retention(topics, level)
+
+    def _lift_default_retention(self, topics: QueueTopics, level: int) -> None:
+        """Protect the tasks of a queue that may have no worker. A failure is ignored, because the task is already stored."""
+        with suppress(TransportError), within(RETENTION_TIMEOUT_S):
+            for topic in (topics.waiting[level], topics.delayed, topics.dead):
+                lift_default_retention(self._producer.cluster, topic)
 
     def _announce(self, topics: QueueTopics, level: int) -> None:
         """On first use, create the level's topic, and announce the level in the delayed topic, which all workers read."""
