@@ -37,10 +37,13 @@ def rights_to_use(queue: str) -> list[Right]:
 
 
 def rights_to_create(queue: str) -> list[Right]:
-    """Return the rights that a worker needs to create missing topics, and to make the group start at their beginning."""
+    """Return the rights that a worker needs to create and configure the topics and the group, and to delete finished tasks."""
     operations = (AclOperation.DESCRIBE_CONFIGS, AclOperation.ALTER_CONFIGS)
     on_group = [Right(operation, ResourceType.GROUP, group(queue)) for operation in operations]
-    return [*(Right(AclOperation.CREATE, ResourceType.TOPIC, name) for name in topics(queue)), *on_group]
+    on_topics = [
+        Right(operation, ResourceType.TOPIC, name) for name in topics(queue) for operation in (AclOperation.CREATE, *operations)
+    ]
+    return [*on_topics, *on_group, Right(AclOperation.DELETE, ResourceType.TOPIC, topics(queue)[0])]
 
 
 def classic_topics(bootstrap_servers: str) -> list[str]:
