@@ -19,6 +19,7 @@ from django.test import Client
 from peers.valkey import valkey
 from service_suite import database_at
 from servicekit.runtime.health import HealthServer, Problems, check_database, check_valkey
+from servicekit.telemetry.registry import MetricsServer, Registry
 
 
 class Checks:
@@ -72,6 +73,26 @@ def test_a_probe_that_gives_up_causes_no_traceback(capsys):
     probe_has_left.set()
     handler.join(30)
     server.stop()
+    assert "Traceback" not in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("sent", [b"", b"GET /readyz HTTP/1.1\r\n", b"nonsense\r\n\r\n"])
+@pytest.mark.parametrize("kind", ["health", "metrics"])
+def test_a_reset_before_the_request_is_read_causes_no_traceback(kind, sent, capsys):
+    if kind == "health":
+        server = HealthServer("127.0.0.1", 0, dict)
+        server.start()
+        server.stop()
+        server = server._server
+    else:
+        server = MetricsServer("127.0.0.1", 0, Registry({}, {}))
+        server.server_close()
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()) as probe:
+        accepted, address = listener.accept()
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # Closing resets the connection.
+        probe.sendall(sent)
+    with accepted:
+        server.finish_request(accepted, address)  # The server prints a traceback of whatever this raises.
     assert "Traceback" not in capsys.readouterr().err
 
 

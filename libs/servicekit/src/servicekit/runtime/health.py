@@ -23,6 +23,7 @@ from servicekit.runtime.valkey import client_for
 
 log = logging.getLogger(__name__)
 CHECK_TIMEOUT_SECONDS = 1.0
+CLIENT_TIMEOUT_SECONDS = 30.0  # A silent client would otherwise keep its thread for ever.
 Problems = dict[str, str]  # Problems by component; empty when healthy.
 
 
@@ -118,6 +119,12 @@ def _checked(check: Callable[[], Problems]) -> Problems:
 
 def _handler(check: Callable[[], Problems], warnings: Callable[[], Problems]) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
+        timeout = CLIENT_TIMEOUT_SECONDS
+
+        def handle(self) -> None:
+            with suppress(ConnectionError):  # A probe may hang up at any moment, even before its request is read.
+                super().handle()
+
         def do_GET(self) -> None:
             if self.path == "/livez":
                 self._answer(200, {"status": "ok"})
@@ -132,9 +139,8 @@ def _handler(check: Callable[[], Problems], warnings: Callable[[], Problems]) ->
             self.send_response(status)
             self.send_header("Content-Type", "application/json")
             self.send_header("Content-Length", str(len(data)))
-            with suppress(ConnectionError):  # The caller has given up, as a probe does while the worker is slow.
-                self.end_headers()
-                self.wfile.write(data)
+            self.end_headers()
+            self.wfile.write(data)
 
         def log_message(self, format: str, *args: object) -> None:
             log.debug(format, *args)

@@ -105,11 +105,13 @@ class Registry(CollectorRegistry):
 class _Handler(MetricsHandler):
     timeout = CLIENT_TIMEOUT_SECONDS
 
+    def handle(self) -> None:
+        with suppress(ConnectionError):  # A scraper may hang up at any moment, even before its request is read.
+            super().handle()
+
     def do_GET(self) -> None:
         try:
-            # A scraper hangs up when its timeout has passed.
-            with suppress(ConnectionError):
-                super().do_GET()
+            super().do_GET()
         finally:
             connections.close_all()
 
