@@ -47,9 +47,20 @@ def test_requirements_are_not_ours_and_have_bounds_around_their_pin(project: Pat
     for requirement in map(Requirement, declared(project) + to_build):
         name = canonicalize_name(requirement.name)
         assert name not in ours, f"pip would ask an index for {name}; name its path in [tool.bundle]"
-        assert {specifier.operator for specifier in requirement.specifier} == {">=", "<"}, f"{requirement} needs both bounds"
+        operators = {specifier.operator for specifier in requirement.specifier}
+        assert operators - {"!="} == {">=", "<"}, f"{requirement} needs both bounds"
         pins = [version for pinned, _, version in lines if canonicalize_name(pinned) == name]  # With markers there are several.
         assert pins and all(pin in requirement.specifier for pin in pins)
+
+
+@pytest.mark.parametrize("project", [ROOT, ROOT / "libs/servicekit"], ids=["root", "servicekit"])
+def test_only_releases_of_django_with_the_security_fixes_are_allowed(project: Path) -> None:
+    requirements = map(Requirement, collect(project).requirements)
+    (django,) = (requirement for requirement in requirements if requirement.name == "Django")
+    first_fixed = {"5.2": 20, "6.0": 11, "6.1": 4}  # By Django's release notes, these three fix the same vulnerabilities.
+    for series, first in first_fixed.items():
+        allowed = [patch for patch in range(30) if f"{series}.{patch}" in django.specifier]
+        assert allowed == list(range(first, 30)), series
 
 
 def test_every_development_tool_has_a_pin() -> None:
