@@ -23,7 +23,7 @@ def install(tmp_path, monkeypatch, settings):
         (tmp_path / "shop/__init__.py").write_text("")
         (tmp_path / "shop/apps.py").write_text(f"{IMPORTS[base]}\nclass ShopConfig({base}):\n    name = 'shop'\n    {line}\n")
         monkeypatch.syspath_prepend(tmp_path)
-        settings.INSTALLED_APPS = ["servicekit", "shop"]
+        settings.INSTALLED_APPS = ["servicekit", "servicekit.service", "shop"]
 
     yield install_shop
     for module in ("shop", "shop.apps"):

@@ -5,9 +5,10 @@ rules out models. The code below services/ is left out, so that a restarted proc
 """
 
 _SERVICEKIT = (
-    *("apps", "projections.apps", "db.apps", "ids.apps", "outbox.apps", "upkeep.erasing.apps"),
+    *("apps", "projections.apps", "db.apps", "ids.apps", "outbox.apps", "service.apps", "upkeep.erasing.apps"),
     *("projections.comparing", "projections.projecting", "consuming.runner", "db.plain_sql", "db.pruning", "db.sqlite_lock"),
-    *("management.commands.all_in_one", "management.commands.worker", "outbox.changes", "outbox.waking", "rest.neighbours"),
+    *("service.management.commands.all_in_one", "management.commands.worker"),
+    *("outbox.changes", "outbox.waking", "rest.neighbours"),
     *("rest.pagination", "rest.service_key", "runtime.command_line", "runtime.logs", "runtime.periodic", "runtime.public_url"),
     *("consuming.groups", "tasks.jobs", "telemetry.registry", "telemetry.tasks"),
     *("consuming.marks", "outbox.version_notes", "outbox.watermarks", "rest.etags"),

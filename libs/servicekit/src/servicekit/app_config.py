@@ -20,6 +20,8 @@ class ServiceConfig(AppConfig):
     when it is called. A dotted path also works. `manage.py check` reports a misspelt or invalid hook.
     """
 
+    has_servicekit_hooks = True  # `runtime.hooks` reads this, because that layer may not import this class.
+
     worker_components: "Sequence[Callable[[], Component | Sequence[Component] | None] | str]" = ()
     """Factories of the threads that `manage.py worker` runs, such as the outbox relay. Each returns one, a list, or None."""
 

@@ -1,4 +1,4 @@
-"""The Django app `servicekit`, which provides the management commands that all services share. It has no tables."""
+"""The Django app `servicekit`, which provides `manage.py worker` and the system checks. It has no tables."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from django.core.signals import request_started
 from django.db import connections
 from django.db.models.signals import pre_migrate
 
-from servicekit import checks, database_checks
+from servicekit import checks, database_checks, name_checks
 from servicekit.app_config import ServiceConfig
 from servicekit.rest.startup import start_before_request
 
@@ -20,6 +20,8 @@ class ServicekitConfig(ServiceConfig):
         register(checks.check_hooks, checks.TAG)
         register(database_checks.check_vendors, database_checks.TAG)
         register(database_checks.check_table_names, database_checks.TAG)
+        register(name_checks.check_commands, name_checks.TAG)
+        register(name_checks.check_settings, name_checks.TAG)
         pre_migrate.connect(_lift_statement_timeout, dispatch_uid="servicekit")
         request_started.connect(start_before_request, dispatch_uid="servicekit")
 

@@ -1,6 +1,6 @@
 """The Django system check of the apps' hooks. Without it, a hook with a misspelt name would silently do nothing.
 
-A mistake is an error in a `ServiceConfig`. In a plain `AppConfig` it is a warning, because that app may know nothing of
+A mistake is an error in a `ServiceConfig`. In a service's plain `AppConfig` it is a warning, because that app may know nothing of
 servicekit and use a similar name for its own purpose, and an error would stop `migrate`.
 """
 
@@ -12,7 +12,7 @@ from django.apps import AppConfig, apps
 from django.core.checks import ERROR, WARNING, CheckMessage
 
 from servicekit.app_config import ServiceConfig
-from servicekit.runtime.hooks import resolve
+from servicekit.runtime.hooks import has_hooks, resolve
 
 TAG = "hooks"
 HOOKS = tuple(ServiceConfig.__annotations__)
@@ -29,7 +29,7 @@ class Mistake(NamedTuple):
 def check_hooks(app_configs: Sequence[AppConfig] | None = None, **_: Any) -> list[CheckMessage]:
     """Report misspelt hooks, values of the wrong type, and dotted paths that cannot be imported. No hook is called."""
     messages = []
-    for app in apps.get_app_configs() if app_configs is None else app_configs:
+    for app in filter(has_hooks, apps.get_app_configs() if app_configs is None else app_configs):
         level, letter = (ERROR, "E") if isinstance(app, ServiceConfig) else (WARNING, "W")
         place = f"{type(app).__module__}.{type(app).__qualname__}"
         for mistake in _mistakes(app):

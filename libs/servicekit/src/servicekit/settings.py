@@ -8,6 +8,8 @@ from typing import Any
 
 from servicekit.runtime import cors_origins, debug_mode, environment, host_names, public_url, rest_settings
 
+# It tells a service from another project, where names such as JOBS or REPUBLISH may mean something else.
+SERVICEKIT_SERVICE = True
 SERVICE = ""
 """The name of the service's package. Its paths are in `<SERVICE>.urls`, its Celery tasks in `<SERVICE>.tasks`."""
 
@@ -19,7 +21,14 @@ PUBLIC_URL = public_url.read()
 ALLOWED_HOSTS += public_url.hosts(PUBLIC_URL)
 ROOT_URLCONF = "servicekit.urls"
 
-COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.db", "servicekit.upkeep.erasing"]
+COMMON_APPS = [
+    "rest_framework",
+    "drf_spectacular",
+    "servicekit",
+    "servicekit.service",
+    "servicekit.db",
+    "servicekit.upkeep.erasing",
+]
 """The apps that every service needs. Begin INSTALLED_APPS with them."""
 MIDDLEWARE = [
     "servicekit.rest.caching.CacheControlMiddleware",

@@ -21,7 +21,7 @@ DATABASES = {{"default": {{"ENGINE": "django.db.backends.sqlite3", "NAME": ":mem
     [
         ("check", []),
         ("worker --skip-checks", ["servicekit", "servicekit.outbox"]),  # The relay alone would keep this worker running.
-        ("all_in_one --port 1", ["servicekit"]),
+        ("all_in_one --port 1", ["servicekit", "servicekit.service"]),
     ],
 )
 def test_the_package_is_refused_as_an_app(tmp_path, command, other_apps) -> None:

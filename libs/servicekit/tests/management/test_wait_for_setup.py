@@ -8,7 +8,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from django.core.management import CommandError, call_command
 from django.db import connection
 from django.db.migrations.recorder import MigrationRecorder
-from servicekit.management.commands import wait_for_setup
+from servicekit.service.management.commands import wait_for_setup
 from tinykraft.testing import Cluster
 
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]

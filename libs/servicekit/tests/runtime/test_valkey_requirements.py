@@ -66,7 +66,7 @@ def test_a_replica_and_a_server_that_is_down_are_refused(external: ValkeyServer)
 
 
 def test_a_service_does_not_start_on_a_cluster(tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("management.commands.web.use_pools", "rest.wsgi.use_pools", "rest.identity.public_key"):
+    for name in ("service.management.commands.web.use_pools", "rest.wsgi.use_pools", "rest.identity.public_key"):
         monkeypatch.setattr(f"servicekit.{name}", lambda: None)
     with valkey(tmp_path, {"cluster-enabled": "yes", "cluster-port": str(free_ports(1)[0])}) as server:
         settings.VALKEY_URL = server.url

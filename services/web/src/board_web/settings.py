@@ -211,6 +211,7 @@ FIRST_IS_STAFF = CONTROL is not None and not PROXIES and not COMPOSE_BROKERS
 # HSTS for other names of the same domain is not for this service to decide.
 SILENCED_SYSTEM_CHECKS = ["security.W005", "security.W021"]
 SILENCED_SYSTEM_CHECKS += ["templates.W003"]  # The template library `i18n` replaces Django's on purpose.
+SILENCED_SYSTEM_CHECKS += ["servicekit.W011"]  # The command `web` replaces servicekit's on purpose.
 # Behind a proxy the board requires HTTPS, unless its public URL uses plain HTTP.
 if PROXIES and not PUBLIC_URL.startswith("http://"):
     SECURE_SSL_REDIRECT = True

@@ -19,7 +19,7 @@ from django.db import connection
 from django.utils import timezone
 from mail_server import MailServer
 from page_visitor import PASSWORD, Visitor, guest
-from servicekit.management.commands import load_rows
+from servicekit.service.management.commands import load_rows
 
 __all__ = ["guest"]
 URL = "https://board.example.org"

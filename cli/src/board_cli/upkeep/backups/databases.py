@@ -34,7 +34,7 @@ from board_cli.waiting import attempts
 SNAPSHOT_TIMEOUT_SECONDS = 120.0
 PAUSE_SECONDS = 1.0  # The pause between two attempts lets the blocked writers continue.
 # What the readers of a backup share, on PostgreSQL and on SQLite. The rules of `board_cli.deployment.preloaded` apply.
-READER_MODULES = ("django.db.backends.sqlite3.base", "servicekit.management.commands.dump_rows")
+READER_MODULES = ("django.db.backends.sqlite3.base", "servicekit.service.management.commands.dump_rows")
 SQLITE_READER_MODULES = ("servicekit.runtime.command_line", "servicekit.runtime.sqlite_snapshot")
 
 

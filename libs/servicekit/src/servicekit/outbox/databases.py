@@ -23,6 +23,8 @@ from django.db.models import Model
 from django.db.transaction import TransactionManagementError
 from django.dispatch import receiver
 
+from servicekit.runtime.project import service_setting
+
 SETTING = "OUTBOX_DATABASES"
 # The values of `connection.vendor` on which the SQL of the outbox and the inbox works. Backends such as PostGIS inherit theirs.
 VENDORS = ("sqlite", "postgresql")
@@ -39,7 +41,7 @@ def aliases() -> tuple[str, ...]:
     A service with the setting REPUBLISH compares Kafka with its default database, so only that one has an outbox. Raises
     ImproperlyConfigured if the setting is invalid or conflicts with REPUBLISH, or if the routers allow no outbox.
     """
-    names, republishes = getattr(settings, SETTING, None), getattr(settings, "REPUBLISH", None)
+    names, republishes = getattr(settings, SETTING, None), service_setting("REPUBLISH")
     if names is None:
         names = [DEFAULT_DB_ALIAS] if republishes else _routed()
     elif not isinstance(names, list | tuple) or not names or not all(alias in list(connections) for alias in names):

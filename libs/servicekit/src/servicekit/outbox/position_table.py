@@ -16,7 +16,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, NamedTuple, Self
 
-from django.conf import settings
 from django.db import transaction
 from django.db.models import F, QuerySet
 from django.utils import timezone
@@ -27,7 +26,7 @@ from servicekit.outbox import databases, repair_lease
 from servicekit.outbox.faults import AGREES, NOT_EXAMINED, SHORT_LOG, Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.outbox.records import ATTRIBUTE_PREFIX, record_of
-from servicekit.runtime.project import service_name
+from servicekit.runtime.project import service_name, service_setting
 
 HEADER = "outbox"
 _HEADER_VALUE = re.compile(r"(?P<service>.+)/(?P<database>[0-9a-f]{32})/(?P<row_id>[0-9]{1,18})")
@@ -84,7 +83,7 @@ class Sent(NamedTuple):
 
 
 def is_enabled() -> bool:
-    return bool(getattr(settings, "REPUBLISH", None))
+    return bool(service_setting("REPUBLISH"))
 
 
 def digest(value: bytes | None, headers: Iterable[tuple[str, bytes | str | None]] = ()) -> str:

@@ -8,7 +8,6 @@ from datetime import datetime
 from importlib.util import find_spec
 from typing import Any
 
-from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 
@@ -16,6 +15,7 @@ from servicekit.outbox import databases
 from servicekit.outbox.models import TASK_QUEUE, OutboxEvent
 from servicekit.outbox.waking import wake_relay
 from servicekit.runtime import hooks
+from servicekit.runtime.project import service_setting
 
 QUEUE = TASK_QUEUE
 # The size limit of a task of this message board's own services (see `is_service`).
@@ -55,7 +55,7 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
 
 def is_service() -> bool:
     """Return whether the project uses `servicekit.settings`, from which `servicekit.tasks.jobs` builds a Celery app."""
-    return bool(getattr(settings, "SERVICE", "")) and isinstance(getattr(settings, "JOBS", None), dict)
+    return bool(service_setting("SERVICE")) and isinstance(service_setting("JOBS"), dict)
 
 
 def is_stuck(since: datetime) -> bool:

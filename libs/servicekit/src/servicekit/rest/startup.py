@@ -11,6 +11,8 @@ from typing import Any
 from django.conf import settings
 from django.utils.module_loading import import_string
 
+from servicekit.runtime.project import has_service_settings
+
 FOLLOW_REVOCATIONS = "servicekit.rest.revocations.follow"
 _lock = threading.Lock()
 _called: set[tuple[int, str]] = set()  # The hooks that have returned, each with the id of the process that has called it.
@@ -38,7 +40,9 @@ def start_before_request(sender: type, **_: Any) -> None:
 
 
 def _hooks() -> list[str]:
-    # Without this key no token is accepted, as in a project that uses only the outbox.
+    if not has_service_settings():  # Another project may use these names for something else.
+        return []
+    # Without this key no token is accepted.
     accepts_tokens = bool(os.environ.get("TOKEN_PUBLIC_KEY_FILE"))
     return [*([FOLLOW_REVOCATIONS] if accepts_tokens else []), *getattr(settings, "SERVER_HOOKS", ())]
 

@@ -71,7 +71,7 @@ def _dump_rows() -> None:
     snapshot = sqlite_snapshot.take_and_wait()
     from django.core import management  # noqa: PLC0415 - see above
 
-    command: Any = management.load_command_class("servicekit", "dump_rows")
+    command: Any = management.load_command_class("servicekit.service", "dump_rows")
     command.snapshot = snapshot
     command.run_from_argv(sys.argv)
 

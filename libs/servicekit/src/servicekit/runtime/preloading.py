@@ -22,7 +22,7 @@ from servicekit.runtime import rest_settings
 MODULES = (
     *("rest_framework.apps", "rest_framework.checks", "rest_framework.generics", "rest_framework.templatetags.rest_framework"),
     *("drf_spectacular.apps", "drf_spectacular.checks", "drf_spectacular.views"),
-    *("servicekit.management.commands.web", "servicekit.consuming.replay_api", "servicekit.projections.report_api"),
+    *("servicekit.service.management.commands.web", "servicekit.consuming.replay_api", "servicekit.projections.report_api"),
     *("servicekit.rest.cors", "servicekit.rest.unknown_names"),
 )
 _imported_with: dict[str, Any] = {}  # The settings with which this process has imported MODULES; empty if it has not.

@@ -106,3 +106,13 @@ def outbox_creates_topics() -> bool:
 def valkey_url() -> str | None:
     """VALKEY_URL: the Valkey through which writers wake the relay. Without it the relay polls the outbox every half second."""
     return getattr(settings, "VALKEY_URL", None)
+
+
+def has_service_settings() -> bool:
+    """Return whether the project's settings build on `servicekit.settings`, as those of the board's services do."""
+    return bool(getattr(settings, "SERVICEKIT_SERVICE", False))
+
+
+def service_setting(name: str) -> Any:
+    """Return a setting that only services have, or None. In another project, a setting of that name is not meant for us."""
+    return getattr(settings, name, None) if has_service_settings() else None

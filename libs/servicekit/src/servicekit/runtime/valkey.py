@@ -20,6 +20,7 @@ from redis.retry import Retry
 from redis.sentinel import MasterNotFoundError, Sentinel, SentinelConnectionPool
 
 SENTINEL_SCHEMES = ("redis+sentinel://", "rediss+sentinel://")
+SCHEMES = ("redis://", "rediss://", "valkey://", "valkeys://", "unix://", *SENTINEL_SCHEMES)
 SENTINEL_PORT = 26379
 SENTINEL_TIMEOUT_SECONDS = 0.5
 # By default redis-py tells the server its version, which it parses from its package's metadata for each new connection. That
@@ -75,11 +76,16 @@ class _SentinelClient(Redis):
             sentinel.close()
 
 
+def with_redis_scheme(url: str) -> str:
+    """Replace valkey:// and valkeys://, which redis-py refuses. A project may share VALKEY_URL with Valkey's own client."""
+    return re.sub(r"^valkey", "redis", url)
+
+
 def client_for(url: str, timeout_seconds: float, **options: Any) -> Redis:
     """Return a client that connects at its first command. `options` are redis-py's, and those in the URL take precedence."""
     options |= WITHOUT_DRIVER_INFO | {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
     if not url.startswith(SENTINEL_SCHEMES):
-        return Redis.from_url(url, **options)
+        return Redis.from_url(with_redis_scheme(url), **options)
     return cast("Redis", SentinelUrl.parse(url).client(Sentinel, _SentinelClient, Retry, options))
 
 

@@ -10,7 +10,7 @@ from redis.asyncio.client import PubSub
 from redis.asyncio.retry import Retry
 from redis.asyncio.sentinel import MasterNotFoundError, Sentinel, SentinelConnectionPool
 
-from servicekit.runtime.valkey import SENTINEL_SCHEMES, WITHOUT_DRIVER_INFO, SentinelUrl
+from servicekit.runtime.valkey import SENTINEL_SCHEMES, WITHOUT_DRIVER_INFO, SentinelUrl, with_redis_scheme
 
 
 class _SentinelClient(Redis):
@@ -26,7 +26,7 @@ def client_for(url: str, timeout_seconds: float, **options: Any) -> Redis:
     """Return a client that connects at its first command. `options` are redis-py's, and those in the URL take precedence."""
     options |= WITHOUT_DRIVER_INFO | {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
     if not url.startswith(SENTINEL_SCHEMES):
-        return Redis.from_url(url, **options)
+        return Redis.from_url(with_redis_scheme(url), **options)
     return cast("Redis", SentinelUrl.parse(url).client(Sentinel, _SentinelClient, Retry, options))
 
 

@@ -21,6 +21,8 @@ class PoolExhausted(OperationalError):
 
 def use_pools() -> None:
     """Switch this process to PostgreSQL pools of DATABASE_POOL_SIZE connections, if that is set. Call it before any thread."""
+    if not getattr(settings, "SERVICEKIT_SERVICE", False):  # Another project may use that name for a pool of its own.
+        return
     size = getattr(settings, "DATABASE_POOL_SIZE", None)
     for alias, database in connections.settings.items():
         if not size or database["ENGINE"] not in _ENGINES or "pool" in database["OPTIONS"]:

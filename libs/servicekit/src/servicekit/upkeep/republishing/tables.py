@@ -11,12 +11,12 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
-from django.conf import settings
 from django.db.models import Model
 from django.utils.module_loading import import_string
 
 from servicekit.envelope import KINDS, SOURCES, BadEvent
 from servicekit.outbox.publishing import NewEvent
+from servicekit.runtime.project import service_setting
 
 # This replaces the digest if the log has two different values with the same version.
 CONFLICT = ""
@@ -135,5 +135,5 @@ class Publisher:
 
 def configured_publisher() -> Publisher | None:
     """Return the publisher that the setting REPUBLISH names, or None."""
-    path = getattr(settings, "REPUBLISH", None)
+    path = service_setting("REPUBLISH")
     return import_string(path) if path else None
