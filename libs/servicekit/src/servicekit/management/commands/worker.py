@@ -10,7 +10,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
-from servicekit import checks, database_checks
+from servicekit import checks, database_checks, name_checks
 from servicekit.consuming import app_check
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
@@ -20,7 +20,7 @@ from servicekit.telemetry.process import observed, readiness
 
 class Command(BaseCommand):
     help = "Run the relay and the consumers of this service."
-    requires_system_checks = [database_checks.TAG]  # noqa: RUF012 - Django's own shape
+    requires_system_checks = [database_checks.TAG, name_checks.TAG]  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("--group", action="append", default=[], help="run only this consumer group; may be repeated")
