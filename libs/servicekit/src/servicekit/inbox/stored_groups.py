@@ -104,7 +104,8 @@ def copy(source: ConsumerGroup, name: str, declared: Declared) -> None:
     # From now on, `register` refuses a worker with the earlier code, which would call the moved handlers too.
     groups().filter(id=source.id).update(handlers=declared.get(source.name, {}))
     for row in rows:
-        row.pk, row.group = None, target
+        row.pk = None  # This makes Django insert a new row.
+        row.group = target
     positions().bulk_create(rows)
     HandledEvents(source.id).copy_to(HandledEvents(target.id))
 
