@@ -6,8 +6,7 @@
 import logging
 import re
 import uuid
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -17,7 +16,7 @@ from django.conf import settings
 from django.db import transaction
 
 from servicekit.correlation import require_id
-from servicekit.db.sqlite_lock import after_unlock, write_lock
+from servicekit.db.sqlite_lock import after_unlock
 from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, encode, topic_of
 from servicekit.outbox import databases, keys, records, version_notes
 from servicekit.outbox.attributes import check_source, check_subject
@@ -25,8 +24,8 @@ from servicekit.outbox.changes import changes
 from servicekit.outbox.headers import encode_headers
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.records import Mode
+from servicekit.outbox.transactions import UnitOfWork
 from servicekit.outbox.waking import wake_relay
-from servicekit.runtime import crash_points
 from servicekit.runtime.kafka_config import for_producer
 from servicekit.runtime.project import kafka_options, service_name
 from servicekit.telemetry import tracing
@@ -78,16 +77,17 @@ def now() -> datetime:
     return found.replace(microsecond=found.microsecond // 1000 * 1000)
 
 
-@contextmanager
-def unit_of_work(using: str | None = None) -> Iterator[None]:
+def unit_of_work(using: str | None = None) -> UnitOfWork:
     """Open a transaction that writes, like `transaction.atomic(using)`. Crash tests can kill the process around its commit.
+
+    Use it in a `with` statement, or as the decorator of a synchronous function. Django has no transactions in async code, so
+    there it raises TypeError, or SynchronousOnlyOperation for a `with` statement.
 
     On SQLite it first queues for the write lock, so that no writer starves, and raises OperationalError if that takes too long.
     """
-    with write_lock(using), transaction.atomic(using):
-        yield
-        crash_points.reach("service.before-commit")
-    crash_points.reach("service.after-commit")
+    if callable(using):
+        raise TypeError("write @unit_of_work() with its parentheses")
+    return UnitOfWork(using)
 
 
 def publish(event: NewEvent, *, time: datetime | None = None, using: str | None = None) -> None:
