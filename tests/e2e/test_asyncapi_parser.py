@@ -3,6 +3,7 @@
 import json
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,30 @@ const { Parser } = require("@asyncapi/parser");
 new Parser().validate(require("fs").readFileSync(0, "utf8")).then((found) => {
   console.log(JSON.stringify(found.filter(({ severity }) => severity <= 1)));
 });
+"""
+
+# A project's types, with what the board's lack. It runs in its own process, because a declaration lasts.
+SHOP = """
+import dataclasses, datetime, decimal, enum, json, typing, pydantic
+from servicekit.envelope import EventType
+from servicekit import asyncapi
+
+class Card(pydantic.BaseModel):
+    kind: typing.Literal["card"]
+class Cash(pydantic.BaseModel):
+    kind: typing.Literal["cash"]
+class Paid(pydantic.BaseModel):
+    order_id: int = pydantic.Field(alias="orderId", gt=0)
+    by: Card | Cash = pydantic.Field(discriminator="kind")
+    total: decimal.Decimal | None = None
+@dataclasses.dataclass
+class Part:
+    size: enum.Enum("Size", "SMALL LARGE")
+    place: tuple[datetime.datetime, decimal.Decimal]
+    parts: "list[Part]"
+
+paid = EventType("order.paid", Paid, topic="shop.orders", key="order_id", older=[Cash], upcasters=[dict])
+print(json.dumps(asyncapi.document([paid, EventType("urn:part/built", Part, topic="parts", key="size")], "Shop")))
 """
 
 
@@ -36,6 +61,8 @@ def test_the_official_parser_accepts_the_document(tmp_path: Path) -> None:
     subprocess.run(install, check=True, timeout=TIMEOUT_SECONDS)
     document = asyncapi.document()
     assert diagnostics(document, tmp_path) == []
+    shop = json.loads(subprocess.check_output([sys.executable, "-c", SHOP], timeout=TIMEOUT_SECONDS))
+    assert diagnostics(shop, tmp_path) == []
     # The parser does look inside the messages.
     document["channels"]["user-topic"]["messages"]["user.created.v1"]["payload"]["type"] = "thing"
     assert diagnostics(document, tmp_path) != []

@@ -3,11 +3,14 @@
 Each mistake has a `type: ignore`. In strict mode, mypy fails on such a comment if the line has no error of that kind.
 """
 
+from dataclasses import dataclass
+
 from board_events import article, comment
 from board_events.topics import TOPICS
 from servicekit.consuming import ConsumerGroup
-from servicekit.envelope import Envelope
+from servicekit.envelope import Envelope, EventType
 from servicekit.inbox import handles
+from servicekit.testing import published
 
 group = ConsumerGroup("mistakes", topics=TOPICS)
 
@@ -43,3 +46,24 @@ def a_handler_of_the_inbox_gets_an_event_without_its_field(event: Envelope[artic
 @handles("order.placed", topic="orders")
 def a_handler_for_any_data_is_no_mistake(event: Envelope) -> object:
     return event.data["anything"]
+
+
+@dataclass
+class Placed:
+    order: int
+
+
+PLACED = EventType("order.placed", Placed, topic="orders", key="order")
+
+
+def a_publisher_sends_the_data_of_another_type() -> None:
+    article.LIKED.event(Placed(7))  # type: ignore[call-overload]
+
+
+@handles(PLACED)
+def a_handler_misspells_an_attribute(event: Envelope[Placed]) -> object:
+    return event.data.ordre  # type: ignore[attr-defined]
+
+
+def a_test_misspells_an_attribute() -> object:
+    return published(PLACED)[0].data.ordre  # type: ignore[attr-defined]

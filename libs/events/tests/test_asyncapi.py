@@ -21,5 +21,5 @@ def test_an_encoded_event_matches_exactly_one_message_of_its_topic(event_type: s
     assert event.keys() == message["payload"]["properties"].keys()
     event["data"]["field_of_a_later_release"] = 1
     assert [other for other in messages.values() if Draft7Validator(other["payload"]).is_valid(event)] == [message]
-    del event["data"][kind.subject_field]
+    del event["data"][kind.key]
     assert not Draft7Validator(message["payload"]).is_valid(event)

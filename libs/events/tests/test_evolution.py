@@ -5,41 +5,35 @@ to the next. KINDS is the registry of event types that `encode` and the consumer
 """
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
 from importlib.resources import files
 from types import SimpleNamespace
 from typing import Any, NotRequired, TypedDict
 
 import pytest
-from board_events import article, catalog
-from board_events.topics import ARTICLE_TOPIC
+from board_events import article
+from board_events.topics import ARTICLE_TOPIC, PARTITIONS
 from board_events.values import Count, Id, Version
 from servicekit.consuming.records import open_record
-from servicekit.envelope import KINDS, BadEvent, Envelope, EventType, NewerVersion, decode, encode
+from servicekit.envelope import KINDS, BadEvent, Envelope, EventType, Kind, NewerVersion, decode, encode
+from servicekit.events.declaring import DECLARED
 
 VIEWED = decode(files("board_events").joinpath("samples/article.viewed.v1.json").read_bytes())
 Declare = Callable[..., None]
 
 
 @pytest.fixture
-def declare(monkeypatch: pytest.MonkeyPatch) -> Iterator[Declare]:
+def declare(monkeypatch: pytest.MonkeyPatch) -> Declare:
     """Returns a function that makes the catalog of another release: `article.viewed` with these types of data and upcasters."""
-
-    def forget_schemas() -> None:
-        catalog.schema.cache_clear()
-        catalog.validator.cache_clear()
 
     def declare(data_types: list[type], *upcasters: Any) -> None:
         *older, newest = data_types
-        event_type = EventType("article.viewed", newest, topic=ARTICLE_TOPIC, key="article_id", older=tuple(older))
-        monkeypatch.setitem(catalog._DECLARED, event_type, event_type)
-        monkeypatch.setitem(catalog.UPCASTERS, event_type, upcasters)
-        monkeypatch.setitem(KINDS, event_type, catalog._kind(event_type))
-        forget_schemas()
+        monkeypatch.delitem(DECLARED, "article.viewed")
+        event_type = EventType("article.viewed", newest, topic=ARTICLE_TOPIC, key="article_id", older=older, upcasters=upcasters)
+        monkeypatch.setitem(KINDS, event_type, Kind(event_type, PARTITIONS))
 
-    yield declare
-    forget_schemas()
+    return declare
 
 
 def renaming(old: str, new: str) -> Callable[[dict[str, Any]], dict[str, Any]]:
@@ -72,7 +66,7 @@ def consumed(value: bytes) -> Envelope:
 
 def test_an_optional_field_reaches_new_consumers_and_does_not_stop_old_ones(declare: Declare) -> None:
     with_field = replace(VIEWED, data=VIEWED.data | {"country": "KR"})
-    with pytest.raises(BadEvent, match="'country' was unexpected"):
+    with pytest.raises(BadEvent, match="country: no such field"):
         encode(with_field)
     old_value = encode(VIEWED)
     declare([WithCountry])
@@ -96,7 +90,7 @@ def test_older_versions_are_upcast_and_unknown_newer_ones_raise(declare: Declare
         consumed(values[1])
 
 
-@pytest.mark.parametrize(("upcaster", "cause"), [(dict, "'view_count' was unexpected"), (lambda data: data["x"], "KeyError")])
+@pytest.mark.parametrize(("upcaster", "cause"), [(dict, "view_count: no such field"), (lambda data: data["x"], "KeyError")])
 def test_error_names_the_upcaster_that_failed(declare: Declare, upcaster: Any, cause: str) -> None:
     declare([article.Views, Second], upcaster)
     with pytest.raises(BadEvent, match=f"the upcaster to version 2 failed: .*{cause}"):
@@ -104,5 +98,5 @@ def test_error_names_the_upcaster_that_failed(declare: Declare, upcaster: Any, c
 
 
 def test_a_version_without_its_upcaster_is_refused(declare: Declare) -> None:
-    with pytest.raises(ValueError, match="one function for each older version in UPCASTERS"):
+    with pytest.raises(ValueError, match="one function in `upcasters` for each class"):
         declare([article.Views, Second])

@@ -6,8 +6,9 @@ import runpy
 from pathlib import Path
 from typing import Annotated, NotRequired, Required, TypedDict
 
-from board_events import fields, json_schema
+from board_events import fields
 from board_events.values import Rules
+from servicekit.envelope import EventType
 
 
 class Partial(TypedDict, total=False):
@@ -23,7 +24,7 @@ class Whole(Partial):
 
 
 def test_the_schema_requires_only_the_required_fields() -> None:
-    schema = json_schema.of_data(Whole, title="Whole")
+    schema = EventType("test.postponed", Whole, topic="tests", key="title").schema(1)
     assert schema["required"] == ["author", "title"]
     assert schema["properties"]["origin"]["required"] == ["author"]
 

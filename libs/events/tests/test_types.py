@@ -3,12 +3,11 @@
 import copy
 import pickle
 from dataclasses import replace
-from datetime import datetime
 from importlib.resources import files
 from typing import Annotated, Any, Literal, NotRequired, TypedDict
 
 import pytest
-from board_events import article, catalog, json_schema
+from board_events import article, catalog
 from board_events.values import Id, Rules
 from jsonschema import Draft202012Validator
 from servicekit.envelope import ERROR_TEXT_MAX, BadEvent, EventType, decode, encode
@@ -44,20 +43,14 @@ class Tagged(TypedDict):
     ],
 )
 def test_the_schema_allows_what_the_type_allows(fields: dict[str, Any], is_valid: bool) -> None:
-    schema = json_schema.of_data(Tagged, title="Tagged")
+    schema = EventType("test.tagged", Tagged, topic="tests", key="article_id").schema(1)
     Draft202012Validator.check_schema(schema)
     assert Draft202012Validator(schema).is_valid({"article_id": "7"} | fields) == is_valid
 
 
-@pytest.mark.parametrize("hint", [datetime, set[str], list, list[bytes], Annotated[str, "short"]])
-def test_a_field_that_json_cannot_hold_is_named(hint: Any) -> None:
-    with pytest.raises(TypeError, match=r"^Odd\.field .*; use "):
-        json_schema.of_data(TypedDict("Odd", {"field": hint}), title="Odd")
-
-
 @pytest.mark.parametrize("fields", [{"undeclared": []}, {"title": "long" * 200}])
-def test_a_publishers_error_names_the_file_to_change(fields: dict[str, Any]) -> None:
-    with pytest.raises(BadEvent, match=r"declared by Written in libs/events/src/board_events/article\.py$") as raised:
+def test_a_publishers_error_names_the_class_to_change(fields: dict[str, Any]) -> None:
+    with pytest.raises(BadEvent, match=r"declared by board_events\.article\.Written$") as raised:
         encode(replace(CREATED, data=CREATED.data | fields))
     assert len(str(raised.value)) <= ERROR_TEXT_MAX
 
@@ -65,11 +58,6 @@ def test_a_publishers_error_names_the_file_to_change(fields: dict[str, Any]) -> 
 def test_an_event_type_is_its_name() -> None:
     copies = [article.CREATED, f"{article.CREATED}", copy.deepcopy(article.CREATED), pickle.loads(pickle.dumps(article.CREATED))]
     assert set(copies) == {"article.created"}
-
-
-def test_the_key_must_be_an_id() -> None:
-    with pytest.raises(ValueError, match="ends in _id, found 'tags'"):
-        EventType("article.tagged", Tagged, topic="article-topic", key="tags")
 
 
 @pytest.mark.parametrize(("event_type", "version"), [("article.created", 0), ("article.created", 2), ("order.placed", 1)])

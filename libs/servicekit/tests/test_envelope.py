@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, encode, format_time
+from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType, decode, encode, format_time
 
 SAMPLE: dict[str, Any] = json.loads(files("board_events").joinpath("samples/article.created.v1.json").read_text(encoding="utf-8"))
 DATA: dict[str, Any] = SAMPLE["data"]
@@ -65,12 +65,6 @@ def test_newer_version_raises_newer_version_whatever_its_data() -> None:
     """It is no bad event: a newer release can read it."""
     with pytest.raises(NewerVersion, match=r"version 2 of article\.created"):
         decode(json.dumps(SAMPLE | {"dataversion": 2, "data": {"anything": 1}}).encode())
-
-
-def test_dropped_version_is_a_bad_event(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(KINDS, "article.created", replace(KINDS["article.created"], versions=(2, 3)))
-    with pytest.raises(BadEvent, match="can no longer be read"):
-        decode(json.dumps(SAMPLE).encode())
 
 
 def test_a_publisher_cannot_encode_what_its_schema_forbids() -> None:

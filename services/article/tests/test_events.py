@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 import pytest
 from article import events
 from article.models import Article
-from board_events.catalog import validator
+from board_events.catalog import CATALOG
 from servicekit.outbox.publishing import NewEvent
 
 ARTICLE = Article(
@@ -39,7 +39,7 @@ ALL = [
 
 @pytest.mark.parametrize("event", ALL, ids=lambda event: event.type)
 def test_each_event_matches_its_schema(event: NewEvent) -> None:
-    validator(event.type, event.dataversion).validate(event.data)
+    assert CATALOG[event.type].write(event.dataversion, event.data) == event.data
     assert str(event.subject) == event.data["article_id"] == "182736451234816"
     assert event.source == "board/article"
 

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 import pytest
-from board_events.catalog import validator
+from board_events.catalog import CATALOG
 from comment import events
 from comment.models import Comment, Thread
 
@@ -16,7 +16,7 @@ CHILD = Comment(id=2**62 + 1, article_id=7, parent=PARENT, path="", content="대
 @pytest.mark.parametrize("comment", [PARENT, CHILD], ids=["parent", "child"])
 def test_each_event_matches_its_schema(comment: Comment) -> None:
     for event in (events.created(comment, THREAD), events.deleted(comment, THREAD)):
-        validator(event.type, event.dataversion).validate(event.data)
+        assert CATALOG[event.type].write(event.dataversion, event.data) == event.data
         assert str(event.subject) == event.data["article_id"] == "7"
         assert (event.source, event.aggregate) == ("board/comment", ("article-comments", 9))  # The aggregate is (name, version).
 

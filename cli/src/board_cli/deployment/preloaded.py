@@ -43,7 +43,6 @@ MODULES = (
     "confluent_kafka.admin",
     "encodings.idna",  # for every connection to a host name
     "http.server",
-    "jsonschema",
     "jwt",
     "prometheus_client",
     "redis",

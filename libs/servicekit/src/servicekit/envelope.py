@@ -4,9 +4,9 @@
 unknown fields, raises `UnknownType` for a type that the reader does not handle, and raises `NewerVersion` for a newer version of
 the data. A missing or invalid field raises `BadEvent`, which names it.
 
-A package can describe its event types by adding them to `KINDS` when it is imported, as `board_events` does. The data of those
-types is validated against a JSON Schema on both sides. An event of any other type needs only the attributes that CloudEvents
-requires, and may have any data and extensions, so that events of other producers can be read.
+The data of a type that an `EventType` declares is checked on both sides. An event needs only the attributes that CloudEvents
+requires, and may have any extensions, so that events of other producers can be read. The board's own types, which are in `KINDS`,
+have stricter rules.
 """
 
 import base64
@@ -15,21 +15,15 @@ import re
 import uuid
 from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from email.message import Message
-from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, cast
+from typing import Any, Generic
 
 from django.core.serializers.json import DjangoJSONEncoder
 
-if TYPE_CHECKING:
-    import typing_extensions
-    from jsonschema.protocols import Validator
-
-    # The default lets a bare `Envelope` stand for an event of any type. Python's own TypeVar takes one only from 3.13 on.
-    Data_co = typing_extensions.TypeVar("Data_co", covariant=True, default=Any)
-else:
-    Data_co = TypeVar("Data_co", covariant=True)
+from servicekit.events.declaring import DECLARED, Data_co, EventType, Upcaster
+from servicekit.events.errors import ERROR_TEXT_MAX, NOT_JSON, BadEvent, path_of_error
 
 __all__ = [
     "KINDS",
@@ -48,100 +42,47 @@ __all__ = [
 SPEC_VERSION = "1.0"
 # In the Kafka binding of CloudEvents, this content type says that the record's value is the whole event (structured mode).
 CONTENT_TYPE = "application/cloudevents+json; charset=UTF-8"
-ERROR_TEXT_MAX = 300
 _TEXTS = ("specversion", "id", "source", "type", "time", "subject", "aggregate", "correlationid", "causationid")
 NUMBERS = ("dataversion", "aggregateversion")  # The attributes that are integers. Those in _TEXTS are strings.
-_NOT_JSON = (TypeError, ValueError, RecursionError)
-_PATH_DEPTH_MAX = 8  # Limits the search for the path of a bad value, which would not end in data that contains itself.
 _REQUIRED_BY_CLOUDEVENTS = ("specversion", "id", "source", "type")
 _EXTENSIONS = ("aggregate", "correlationid", "causationid", *NUMBERS)  # The attributes that CloudEvents does not define.
 _INTEGER_MAX = 2**31 - 1  # An integer attribute of CloudEvents has 32 bits and a sign.
 _LEAP_SECOND = re.compile(r"(?<=\d\d:\d\d:)60(\.\d+)?")
-Upcaster = Callable[[dict[str, Any]], dict[str, Any]]  # Converts the data of an event to the next version of its schema.
-
-
-class EventType(str, Generic[Data_co]):
-    """The name of an event type, such as "article.liked", which also tells mypy the `TypedDict` of the event's data.
-
-    It is a `str`, and equal to its name. `key` is the field of the data that becomes the record's key: `<subject>_id`.
-    If the data has changed incompatibly, `older` has the types of the earlier versions, from version 1 on.
-    """
-
-    topic: str
-    key: str
-    data_types: tuple[type, ...]  # One for each version, and the newest last.
-
-    def __new__(cls, name: str, data: type[Data_co], *, topic: str, key: str, older: tuple[type, ...] = ()) -> Self:
-        if not key.endswith("_id"):
-            raise ValueError(f"the key of {name} must be a field whose name ends in _id, found {key!r}")
-        event_type = super().__new__(cls, name)
-        event_type.topic, event_type.key, event_type.data_types = topic, key, (*older, data)
-        return event_type
-
-    def __reduce__(self) -> tuple[type[str], tuple[str]]:
-        """Let `copy` and `pickle` treat this as the plain name."""
-        return str, (str(self),)
 
 
 @dataclass(frozen=True)
 class Kind:
-    """Describes one event type: its topic, how many partitions that topic needs, its subject, and the schemas of its data."""
+    """A declared type of the board, which chooses the partitions of its topic, and can republish it from the databases.
 
-    topic: str
-    partitions: int
-    # What the events are about, such as "article". The subject's id is the record's key, and is in the data as `<subject>_id`.
-    subject: str
-    validator: "Callable[[int], Validator]"  # Returns the validator for a version of the data.
-    versions: tuple[int, ...] = (1,)  # The supported versions of the data.
-    # The first converts data of `versions[0]` to `versions[1]`, and so on. Decoding applies them.
-    upcasters: tuple[Upcaster, ...] = ()
-    declared_in: str = ""  # Where the fields of the data are declared, for the error that a publisher gets.
+    Such an event has an aggregate, is whole in its record's value, and has the field `<subject>_id` as its key.
+    A consumer stops at a newer version of it, because a projection must not miss an event.
+    """
+
+    type: EventType[Any]
+    partitions: int  # How many the topic has at first.
 
     @property
-    def subject_field(self) -> str:
-        """The name of the field of the data that has the subject's id."""
-        return f"{self.subject}_id"
+    def topic(self) -> str:
+        return self.type.topic
 
-    def schema(self, version: int) -> Mapping[str, Any]:
-        return cast("Mapping[str, Any]", self.validator(version).schema)
-
-    def upcast(self, version: int, data: dict[str, Any]) -> tuple[int, dict[str, Any]]:
-        """Convert valid data of `version` as far as the upcasters go. Returns the version that it has then, and the data.
-
-        Raises BadEvent if an upcaster fails or returns data that the next schema refuses. A consumer then sets the event aside
-        as a dead letter, which can be replayed when the upcaster is corrected.
-        """
-        for index in range(self.versions.index(version), len(self.upcasters)):
-            version = self.versions[index + 1]
-            try:
-                data = self.upcasters[index](data)
-                _check_data(self, version, data)
-            except Exception as error:
-                raise BadEvent("data", f"the upcaster to version {version} failed: {error!r}") from error
-        return version, data
+    @property
+    def subject(self) -> str:
+        """What the events are about, such as "article"."""
+        return self.type.key.removesuffix("_id")
 
 
 KINDS: dict[str, Kind] = {}
-"""The registry of described event types, by their names."""
+"""The board's own event types, by their names. `board_events` adds them, and declaring an `EventType` does not."""
 SOURCES: dict[str, tuple[str, ...]] = {}  # The sources (services) that publish on each topic of KINDS.
 
 
 def topic_of(event_type: str, topic: str | None) -> str:
-    """Return `topic`, or else the topic that KINDS has for this type. Raises ValueError if there is neither."""
+    """Return `topic`, or else the topic with which this type is declared. Raises ValueError if there is neither."""
     if topic is not None:
         return topic
-    if event_type not in KINDS:
+    if event_type not in DECLARED:
         raise ValueError(f'the topic of {event_type} is missing: say topic="…"')
-    return KINDS[event_type].topic
-
-
-class BadEvent(Exception):
-    """An event is invalid. The message says why, and the attribute `field` names the field."""
-
-    def __init__(self, field: str, problem: str, advice: str = "") -> None:
-        # The problem may quote a long value, so it is cut and the advice is kept.
-        super().__init__(f"{field}: {problem}"[: ERROR_TEXT_MAX - len(advice)] + advice)
-        self.field = field
+    return DECLARED[event_type].topic
 
 
 class UnknownType(Exception):
@@ -207,9 +148,16 @@ def format_time(time: datetime) -> str:
 
 def encode(envelope: Envelope) -> bytes:
     """Serialize an event as the value of a Kafka record. Raises BadEvent if readers would reject it."""
-    kind = KINDS.get(envelope.type)
-    if kind is not None:
-        _check_data(kind, envelope.dataversion, envelope.data, kind.declared_in)
+    declared = DECLARED.get(envelope.type)
+    return _encode(envelope, envelope.data if declared is None else declared.write(envelope.dataversion, envelope.data))
+
+
+def encode_without_data(envelope: Envelope) -> bytes:
+    """Do what `encode` does, with an empty object in place of data that is no JSON: bytes, or a tombstone's None."""
+    return _encode(envelope, {})
+
+
+def _encode(envelope: Envelope, data: object) -> bytes:
     fields = {
         "specversion": SPEC_VERSION,
         "id": envelope.id,
@@ -224,15 +172,15 @@ def encode(envelope: Envelope) -> bytes:
         "causationid": envelope.causationid,
         "republished": format_time(envelope.republished) if envelope.republished is not None else None,
         "traceparent": envelope.traceparent,
-        "data": envelope.data,
+        "data": data,
     }
-    _check_attributes(fields, kind)
-    if not isinstance(envelope.data, dict):
-        raise BadEvent("data", f"a JSON object is needed, found {type(envelope.data).__name__}")
+    _check_attributes(fields, KINDS.get(envelope.type))
+    if not isinstance(data, dict):
+        raise BadEvent("data", f"a JSON object is needed, found {type(data).__name__}")
     try:
         return _to_json(_portable(fields))
-    except _NOT_JSON as error:
-        raise BadEvent(_path_of_error(fields), f"it cannot be written as JSON in UTF-8: {error}") from error
+    except NOT_JSON as error:
+        raise BadEvent(path_of_error(fields, _to_json), f"it cannot be written as JSON in UTF-8: {error}") from error
 
 
 def _portable(fields: dict[str, Any]) -> dict[str, Any]:
@@ -249,24 +197,26 @@ def _to_json(value: Any) -> bytes:
     return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), cls=DjangoJSONEncoder).encode()
 
 
-def _path_of_error(value: Any, path: tuple[str, ...] = ()) -> str:
-    """The path of the first value that `_to_json` refuses, such as `data.items.2.price`."""
-    if len(path) >= _PATH_DEPTH_MAX or not isinstance(value, dict | list | tuple):
-        return ".".join(path)
-    for name, part in value.items() if isinstance(value, dict) else enumerate(value):
-        try:
-            _to_json(part)
-        except _NOT_JSON:
-            return _path_of_error(part, (*path, str(name)))
-    return ".".join(path)
-
-
-def decode(value: bytes | None, types: Container[str] = KINDS) -> Envelope:
+def decode(value: bytes | None, types: Container[str] = DECLARED) -> Envelope:
     """Parse and validate the value of a Kafka record, and upcast its data to the newest version.
 
     Raises UnknownType if its type is not in `types`, NewerVersion if its data is too new, and BadEvent if it is invalid.
     """
-    return Envelope(**read_attributes(parse_object(value), types, dict))
+    return with_declared_data(Envelope(**read_attributes(parse_object(value), types, dict)))
+
+
+def with_declared_data(envelope: Envelope) -> Envelope:
+    """Return the event with its data as an instance of the newest class of its `EventType`, if it has one. Raises BadEvent.
+
+    This is the last step of reading, because a decoder may first have to make the data from bytes.
+    """
+    declared = DECLARED.get(envelope.type)
+    if declared is None or envelope.is_tombstone or envelope.type in KINDS:  # `read_attributes` has converted those of KINDS.
+        return envelope
+    version = envelope.dataversion
+    if type(envelope.data) in declared.data_types and type(envelope.data) not in declared.data_types[version - 1 : version]:
+        version = declared.data_types.index(type(envelope.data)) + 1  # A decoder has made the instance, and names no version.
+    return replace(envelope, data=declared.read(version, envelope.data), dataversion=declared.versions[-1])
 
 
 def read_attributes(fields: dict[str, Any], types: Container[str], defaults: Callable[[], Mapping[str, str]]) -> dict[str, Any]:
@@ -286,10 +236,9 @@ def read_attributes(fields: dict[str, Any], types: Container[str], defaults: Cal
         fields = {**fallbacks, **defaults(), **{name: value for name, value in fields.items() if value is not None}}
         data = {} if data is None else data
     else:
-        data = _validated_data(kind, fields, data)
+        data = _validated_data(kind.type, fields, data)
+        fields["dataversion"] = kind.type.versions[-1]
     attributes: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
-    if kind is not None and kind.upcasters:
-        attributes["dataversion"], data = kind.upcast(attributes["dataversion"], data)
     # Only types in KINDS are republished. Other producers may use this attribute for something else.
     republished = _time(str(fields["republished"]), "republished") if kind and fields.get("republished") else None
     attributes["traceparent"] = parent if isinstance(parent := fields.get("traceparent"), str) else None
@@ -368,22 +317,13 @@ def _read_payload(payload: bytes, content_type: object) -> Any:
     return payload
 
 
-def _validated_data(kind: Kind, fields: dict[str, Any], data: Any) -> dict[str, Any]:
-    """Validate the data against its schema, and return it without the fields that the schema does not know."""
-    version = fields["dataversion"]
-    if version > max(kind.versions):
-        raise NewerVersion(fields["type"], version)
-    if version not in kind.versions:
-        raise BadEvent("dataversion", f"version {version} of {fields['type']} can no longer be read")
-    if isinstance(data, dict):
-        schema_fields = kind.schema(version)["properties"]
-        data = {name: value for name, value in data.items() if name in schema_fields}
-    _check_data(kind, version, data)
-    valid_data: dict[str, Any] = data
-    if valid_data[kind.subject_field] != fields["subject"]:
-        expected_subject = f"{kind.subject_field} {valid_data[kind.subject_field]!r}"
-        raise BadEvent("subject", f"the data's {expected_subject} is needed, found {fields['subject']!r}")
-    return valid_data
+def _validated_data(event_type: EventType[Any], fields: dict[str, Any], data: Any) -> Any:
+    """Return the data of a type in KINDS in its newest version, without the fields that are not declared."""
+    if fields["dataversion"] > event_type.versions[-1]:
+        raise NewerVersion(fields["type"], fields["dataversion"])
+    data = event_type.read(fields["dataversion"], data)
+    event_type.check_subject(fields["subject"], event_type.versions[-1], data)
+    return data
 
 
 def parse_object(value: bytes | None) -> dict[str, Any]:
@@ -407,14 +347,6 @@ def _parse_json(value: bytes, charset: str = "utf-8") -> Any:
     except (LookupError, ValueError, RecursionError) as error:
         raise BadEvent("body", f"it is not JSON in {charset.upper()}: {error}") from error
     return parsed
-
-
-def _check_data(kind: Kind, version: int, data: Any, declared_in: str = "") -> None:
-    error = next(iter(kind.validator(version).iter_errors(data)), None)
-    if error is not None:
-        where = ".".join(["data", *map(str, error.absolute_path)])
-        advice = f"; the fields are declared by {declared_in}" if declared_in else ""
-        raise BadEvent(where, error.message, advice)
 
 
 def _time(text: str, field: str = "time") -> datetime:

@@ -14,32 +14,32 @@ class Order(TypedDict):
     order_id: str
 
 
-PLACED = EventType("order.placed", Order, topic="orders", key="order_id")
-PAID = EventType("order.paid", Order, topic="orders", key="order_id")
+SENT = EventType("invoice.sent", Order, topic="orders", key="order_id")
+PAID = EventType("invoice.paid", Order, topic="orders", key="order_id")
 
 
 def test_a_handler_may_take_several_types_and_a_type_has_one_handler() -> None:
     group = ConsumerGroup("shop", topics=["orders"])
 
-    @group.handles(PLACED)
+    @group.handles(SENT)
     @group.handles(PAID)
     def changed(document, event):
         return document
 
-    with pytest.raises(ValueError, match=r"the group shop has a handler for order\.paid already"):
+    with pytest.raises(ValueError, match=r"the group shop has a handler for invoice\.paid already"):
         group.handles(PAID)(lambda document, event: {})
-    assert group.handlers == {"order.placed": changed, "order.paid": changed}
+    assert group.handlers == {"invoice.sent": changed, "invoice.paid": changed}
 
 
 @pytest.mark.parametrize("group_class", [ConsumerGroup, InboxGroup])
 def test_an_event_of_another_topic_is_refused(group_class) -> None:
     with pytest.raises(ValueError, match="is on orders, which the group shop does not read; add it"):
-        group_class("shop", topics=["parcels"]).handles(PLACED)
+        group_class("shop", topics=["parcels"]).handles(SENT)
 
 
 def test_a_bare_name_is_refused() -> None:
     with pytest.raises(TypeError, match="pass an EventType"):
-        ConsumerGroup("shop", topics=["orders"]).handles("order.placed")
+        ConsumerGroup("shop", topics=["orders"]).handles("invoice.sent")
 
 
 def test_a_projection_needs_a_group() -> None:

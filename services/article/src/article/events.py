@@ -20,7 +20,7 @@ from article.models import Article, Tombstone
 
 def created(article: Article, reading: str = EVERYBODY) -> NewEvent:
     data = _written(article, reading)
-    return NewEvent(types.CREATED, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
+    return types.CREATED.event(data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
 def updated(article: Article, reading: str = EVERYBODY) -> NewEvent:
@@ -28,7 +28,7 @@ def updated(article: Article, reading: str = EVERYBODY) -> NewEvent:
     if article.hidden_reason:
         return _hidden(article)
     data = _written(article, reading)
-    return NewEvent(types.UPDATED, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
+    return types.UPDATED.event(data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
 def _written(article: Article, reading: str) -> types.Written:
@@ -58,14 +58,14 @@ def _written(article: Article, reading: str) -> types.Written:
 def deleted(article: Article | Tombstone) -> NewEvent:
     """Build `article.deleted`. The caller has already raised `version`, so that the deletion is the article's newest event."""
     data = _removed(article)
-    return NewEvent(types.DELETED, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
+    return types.DELETED.event(data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
 def _hidden(article: Article) -> NewEvent:
     data = cast("types.Hidden", {**_removed(article), "reason": article.hidden_reason})
     if is_imported(article.id):  # An account may take it over while it is hidden.
         data["writer_id"] = str(article.writer_id)
-    return NewEvent(types.HIDDEN, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
+    return types.HIDDEN.event(data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 
 
 def _removed(article: Article | Tombstone) -> types.Removed:
@@ -86,12 +86,12 @@ def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
         "like_version": article.like_version,
     }
     event_type = types.LIKED if liked else types.UNLIKED
-    return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.LIKES, article.like_version))
+    return event_type.event(data, source=types.SOURCE, aggregate=(types.LIKES, article.like_version))
 
 
 def likes_counted(article_id: int, count: int, version: int) -> NewEvent:  # Only a republish sends this; it names no user.
     data: types.LikesCounted = {"article_id": str(article_id), "like_count": count, "like_version": version}
-    return NewEvent(types.LIKES_COUNTED, article_id, data, source=types.SOURCE, aggregate=(types.LIKES, version))
+    return types.LIKES_COUNTED.event(data, source=types.SOURCE, aggregate=(types.LIKES, version))
 
 
 def current_likes(article: Article, *, liked_by_writer: bool) -> NewEvent:
@@ -103,14 +103,14 @@ def current_likes(article: Article, *, liked_by_writer: bool) -> NewEvent:
         "writer_id": str(article.writer_id),
         "liked_by_writer": liked_by_writer,
     }
-    return NewEvent(types.LIKES_COUNTED, article.id, data, source=types.SOURCE, aggregate=(types.LIKES, article.like_version))
+    return types.LIKES_COUNTED.event(data, source=types.SOURCE, aggregate=(types.LIKES, article.like_version))
 
 
 def voted(article: Article) -> NewEvent:
     version = article.vote_version
     voter_count = article.count_voters() if version else 0
     data: types.Votes = {"article_id": str(article.id), "voter_count": voter_count, "vote_version": version}
-    return NewEvent(types.VOTED, article.id, data, source=types.SOURCE, aggregate=(types.VOTES, version))
+    return types.VOTED.event(data, source=types.SOURCE, aggregate=(types.VOTES, version))
 
 
 def moderated(article: Article) -> NewEvent:
@@ -121,8 +121,8 @@ def moderated(article: Article) -> NewEvent:
         "pinned": article.pinned,
         "moderation_version": version,
     }
-    return NewEvent(types.MODERATED, article.id, data, source=types.SOURCE, aggregate=(types.MODERATION, version))
+    return types.MODERATED.event(data, source=types.SOURCE, aggregate=(types.MODERATION, version))
 
 
 def decided(decision: Decision) -> NewEvent:
-    return NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))
+    return types.DECIDED.event(decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))

@@ -8,7 +8,7 @@ the database's state is republished to Kafka. A `Decision` is an entry of the mo
 from board_events import comment as types
 from board_events.fields import comment_texts
 from board_rules.decisions.models import Decision
-from servicekit.envelope import format_time
+from servicekit.envelope import EventType, format_time
 from servicekit.ids import is_imported
 from servicekit.outbox import NewEvent
 
@@ -81,10 +81,10 @@ def _last_comment_at(thread: Thread) -> str | None:
     return format_time(thread.last_comment_at) if thread.last_comment_at is not None else None
 
 
-def _event(event_type: str, thread: Thread, data: types.Thread) -> NewEvent:
+def _event(event_type: EventType[types.Thread], thread: Thread, data: types.Thread) -> NewEvent:
     aggregate = (types.COMMENTS, thread.comment_version)
-    return NewEvent(event_type, thread.article_id, data, source=types.SOURCE, aggregate=aggregate)
+    return event_type.event(data, source=types.SOURCE, aggregate=aggregate)
 
 
 def decided(decision: Decision) -> NewEvent:
-    return NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))
+    return types.DECIDED.event(decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))

@@ -7,17 +7,17 @@ import logging
 import re
 import uuid
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any
 
 from django.conf import settings
 from django.db import transaction
 
 from servicekit.correlation import require_id
 from servicekit.db.sqlite_lock import after_unlock
-from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, encode, topic_of
+from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, encode, encode_without_data, topic_of
+from servicekit.events.declaring import DECLARED
+from servicekit.events.new_event import NewEvent as NewEvent  # noqa: PLC0414 - publishers import it from here
 from servicekit.outbox import databases, keys, records, version_notes
 from servicekit.outbox.attributes import check_source, check_subject
 from servicekit.outbox.changes import changes
@@ -39,36 +39,6 @@ _HEADER_NUMBER_MAX = 10**18 - 1  # Consumers of release 1.4.0 read a number of u
 _INSERT_ROWS = 500  # How many rows `publish_all` holds in memory at a time.
 # Kafka's rule for topic names (org.apache.kafka.common.internals.Topic).
 _TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
-
-
-@dataclass(frozen=True)
-class NewEvent:
-    """An event to publish. `publish` adds the rest of the envelope, such as the id, the time and the correlation id.
-
-    - `type` names what has happened, such as `"order.placed"`.
-    - `subject` is the id of the thing that the event is about. It is the record's key, and so chooses the partition.
-    - `data` is the payload, a JSON object: a `dict`, which may be a `TypedDict`. With `bare`, it may also be `bytes`.
-    - `topic` is required, unless the type is described in `servicekit.envelope.KINDS`.
-    - `source` names the publisher. It defaults to the service's name.
-    - `aggregate` is the name of the changed object and its new version, which lets consumers recognize an outdated event.
-    - `dataversion` is the version of the schema of `data`.
-    - `headers` are added to the record. Each value is `bytes`, or a `str` that is sent in UTF-8.
-    - `bare` makes `data` alone the record's value. The rest of the envelope goes into headers such as `ce_id` and `ce_type`.
-    - `tombstone` sends those headers with a null value, which deletes the subject from a compacted topic. `data` must be None.
-      A type in `KINDS` can be neither bare nor a tombstone.
-    """
-
-    type: str
-    subject: str | int | uuid.UUID
-    data: Mapping[str, Any] | bytes | None
-    topic: str | None = None
-    source: str | None = None
-    aggregate: tuple[str, int] | None = None
-    dataversion: int = 1
-    _: KW_ONLY
-    headers: Mapping[str, str | bytes] | None = None
-    bare: bool = False
-    tombstone: bool = False
 
 
 def now() -> datetime:
@@ -168,6 +138,8 @@ def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None 
         traceparent=tracing.traceparent() if republished is None else None,
     )
     topic, value = topic_of(event.type, event.topic), _stored_value(event, envelope)
+    if event.type in DECLARED and not isinstance(event.data, bytes | None):
+        DECLARED[event.type].check_subject(envelope.subject, event.dataversion, event.data)
     row = OutboxEvent(topic=topic, key=keys.for_column(envelope.subject), value=value)
     _check_sendable(row)
     return row
@@ -188,9 +160,7 @@ def _stored_value(event: NewEvent, envelope: Envelope) -> bytes:
         return encode(envelope)
     headers = encode_headers(event.headers, mode) if event.headers is not None else {}
     payload = event.data if isinstance(event.data, bytes) else None
-    if mode is Mode.TOMBSTONE or payload is not None:
-        envelope = replace(envelope, data={})  # `encode` takes only a JSON object.
-    encoded = encode(envelope)
+    encoded = encode_without_data(envelope) if mode is Mode.TOMBSTONE or payload is not None else encode(envelope)
     if mode is not Mode.STRUCTURED:
         _check_numbers_fit_headers(envelope)
     return records.with_options(encoded, mode, headers, payload)

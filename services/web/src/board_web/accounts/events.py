@@ -19,13 +19,13 @@ def created(user: User) -> NewEvent:
     if user.renamed_at is not None:
         data["renamed_at"] = format_time(user.renamed_at)
         data["past_names"] = past_names.as_json(user)
-    return NewEvent(types.CREATED, user.id, data, source=types.SOURCE, aggregate=(types.USER, user.version))
+    return types.CREATED.event(data, source=types.SOURCE, aggregate=(types.USER, user.version))
 
 
 def deleted(user_id: int, version: int) -> NewEvent:
     """Build the event of a deletion. `version` must be higher than that of every other event of this account."""
     data: types.Deleted = {"user_id": str(user_id), "version": version}
-    return NewEvent(types.DELETED, user_id, data, source=types.SOURCE, aggregate=(types.USER, version))
+    return types.DELETED.event(data, source=types.SOURCE, aggregate=(types.USER, version))
 
 
 def state(user: User) -> list[NewEvent]:
@@ -44,4 +44,4 @@ def updated(user: User, *, staff_id: int | None = None) -> NewEvent:
         "staff_id": None if staff_id is None else str(staff_id),
         "version": user.version,
     }
-    return NewEvent(types.UPDATED, user.id, data, source=types.SOURCE, aggregate=(types.USER, user.version))
+    return types.UPDATED.event(data, source=types.SOURCE, aggregate=(types.USER, user.version))

@@ -11,4 +11,4 @@ def viewed(views: Views) -> NewEvent:
     data: types.Views = {"article_id": str(views.article_id), "view_count": views.view_count, "view_version": views.view_version}
     if views.viewer_count is not None:
         data["viewer_count"] = views.viewer_count
-    return NewEvent(types.VIEWED, views.article_id, data, source=SOURCE, aggregate=(types.VIEWS, views.view_version))
+    return types.VIEWED.event(data, source=SOURCE, aggregate=(types.VIEWS, views.view_version))

@@ -15,7 +15,7 @@ from django.db.models import Count, F, Max, Min, Q, QuerySet, Window
 from django.db.models.functions import RowNumber
 from django.utils import timezone
 from servicekit.outbox.idling import wake_after_commit
-from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
+from servicekit.outbox.publishing import publish, unit_of_work
 
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
@@ -215,7 +215,7 @@ def deleted_by(action: str, kind: str, subject_id: int) -> Q | None:
 def dismiss(kind: Kind, subject_id: int, *, by: User, up_to: int | None = None) -> None:
     """Close the reports without changing the post or comment. If any was open, add a decision to the moderation log."""
     decision = log.draft("dismiss", kind, subject_id, staff_id=by.id, article_id=subject_id if kind == Kind.ARTICLE else None)
-    event = NewEvent(types.DECIDED, decision.id, decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))
+    event = types.DECIDED.event(decision.as_data(), source=types.SOURCE, aggregate=(types.DECISION, 1))
     with unit_of_work():  # One transaction for the rows and the outbox event.
         if close(kind, subject_id, up_to=up_to):
             decision.save(force_insert=True)

@@ -53,8 +53,10 @@ def fact_of(table: "Table", event: NewEvent) -> Fact:
     """Return the fact in a new event, after converting it to the newest schema version, as was done with the log's events."""
     if not isinstance(event.data, Mapping):
         raise BadEvent("data", f"a republished event needs a JSON object, found {type(event.data).__name__}")
-    kind = KINDS.get(event.type)  # the type's registered schema, whose `upcast` returns (version, data)
-    return table.fact(event.type, kind.upcast(event.dataversion, dict(event.data))[1] if kind else event.data)
+    kind = KINDS.get(event.type)
+    if kind is None or event.dataversion == kind.type.versions[-1]:
+        return table.fact(event.type, event.data)
+    return table.fact(event.type, kind.type.read(event.dataversion, event.data))
 
 
 class Logged:
