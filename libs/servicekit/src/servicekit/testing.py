@@ -8,7 +8,7 @@ import itertools
 import os
 import threading
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar, overload
 
 from django.apps import apps
 from django.db import connections
@@ -17,7 +17,18 @@ from django.test.testcases import DatabaseOperationForbidden  # type: ignore[att
 
 from servicekit.consuming.positions import Step
 from servicekit.consuming.records import Record, read_cloud_event
-from servicekit.envelope import CONTENT_TYPE, BadEvent, Envelope, UnknownType, encode, parse_object, topic_of
+from servicekit.envelope import (
+    CONTENT_TYPE,
+    BadEvent,
+    Envelope,
+    EventType,
+    UnknownType,
+    encode,
+    encode_without_data,
+    parse_object,
+    topic_of,
+    with_declared_data,
+)
 from servicekit.outbox import databases
 from servicekit.outbox.databases import MissingTransactionWarning
 
@@ -29,6 +40,15 @@ if TYPE_CHECKING:
 
 __all__ = ["MissingTransactionWarning", "deliver", "published", "run_worker"]
 _offsets = itertools.count(1)
+Data = TypeVar("Data")
+
+
+@overload
+def published(event_type: EventType[Data], *, topic: str | None = None, using: str | None = None) -> list[Envelope[Data]]: ...
+
+
+@overload
+def published(event_type: str | None = None, *, topic: str | None = None, using: str | None = None) -> list[Envelope]: ...
 
 
 def published(event_type: str | None = None, *, topic: str | None = None, using: str | None = None) -> list[Envelope]:
@@ -149,7 +169,7 @@ def _event_of(row: "OutboxEvent") -> Envelope:
         envelope = read_cloud_event(replace(record, value=b"{}"), _AnyType())
         envelope = replace(envelope, data=record.value, is_tombstone=record.value is None)
     else:
-        envelope = read_cloud_event(record, _AnyType())
+        envelope = with_declared_data(read_cloud_event(record, _AnyType()))
     return replace(envelope, partition=None, offset=None)  # An event gets these only when it is sent.
 
 
@@ -178,7 +198,7 @@ def _record_of(event: "Envelope | NewEvent | Record") -> Record:
         from servicekit.outbox import keys, models, records  # noqa: PLC0415
 
         mode = records.Mode.TOMBSTONE if payload is None else records.Mode.BARE
-        value = records.with_options(encode(replace(event, data={})), mode, headers, payload)
+        value = records.with_options(encode_without_data(event), mode, headers, payload)
         return _record_of_row(models.OutboxEvent(topic=topic, key=keys.for_column(event.subject), value=value))
     return Record(topic, encode(event), event.subject.encode(), headers | {"content-type": CONTENT_TYPE.encode()})
 

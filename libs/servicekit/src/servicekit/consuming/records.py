@@ -14,7 +14,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, Self, cast, runtime_checkable
 
 from servicekit.consuming.positions import Partition, Projection
-from servicekit.envelope import KINDS, BadEvent, Envelope, UnknownType, format_time, parse_object, read_attributes
+from servicekit.envelope import (
+    KINDS,
+    BadEvent,
+    Envelope,
+    UnknownType,
+    format_time,
+    parse_object,
+    read_attributes,
+    with_declared_data,
+)
 
 if TYPE_CHECKING:
     from confluent_kafka import Message
@@ -128,7 +137,7 @@ def decoder_of(projection: Projection) -> Callable[[Record], Envelope]:
     """Return the function that decodes records for this projection."""
     if isinstance(projection, DecodesRecords):
         return projection.decode_record
-    return lambda record: read_cloud_event(record, projection.types)
+    return lambda record: with_declared_data(read_cloud_event(record, projection.types))
 
 
 def open_record(message: "Message", types: Container[str]) -> Envelope:

@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from servicekit.consuming.records import BadId, Record, is_binary, is_structured, read_cloud_event
 from servicekit.consuming.subscriptions import is_pattern, matches
-from servicekit.envelope import BadEvent, Envelope, UnknownType, parse_object
+from servicekit.envelope import BadEvent, Envelope, UnknownType, parse_object, with_declared_data
 
 Decoder = Callable[[Record], Envelope | None]
 D = TypeVar("D", bound=Decoder)
@@ -79,6 +79,10 @@ def plain_json(record: Record, *, type: str | None = None, type_field: str = "ty
 
 def decode(record: Record, types: Container[str]) -> Envelope:
     """Return the event in a record, by its topic's decoder or else as a CloudEvent. Raises UnknownType to have it skipped."""
+    return with_declared_data(_decode(record, types))
+
+
+def _decode(record: Record, types: Container[str]) -> Envelope:
     registration = _registration_for(record.topic)
     if registration is None:
         return _read_without_decoder(record, types)

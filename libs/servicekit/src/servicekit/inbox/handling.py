@@ -83,7 +83,7 @@ def handles(event_type: str, *, topic: str | None = None, group: str | None = No
     If it raises an exception, its writes are rolled back and the event is retried after each of INBOX_RETRY_DELAYS. Then the
     event becomes a dead letter. Raise `RetryLater` to postpone an event without using up those retries.
 
-    `topic` is required unless the type is described in `servicekit.envelope.KINDS`; a leading `^` makes it a regular expression,
+    `topic` is required unless the type is declared by an `EventType`; a leading `^` makes it a regular expression,
     which leaves out dead letter topics. The type `TOMBSTONE` asks for the topic's tombstones, which are otherwise skipped.
     Raises ValueError if it is missing, and TypeError if an argument is not a string or the function is a generator.
 
