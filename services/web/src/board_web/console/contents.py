@@ -148,7 +148,7 @@ def _without_contents(record: Unreadable | Marker) -> Entry:
 def event_of(topic: str, record: Record) -> Envelope | None:
     """Decode the board's event in a record. Return None for anything else, or if the event has the wrong topic or key."""
     try:
-        event = decode(record.value)
+        event = decode(record.value, KINDS)
     except (BadEvent, UnknownType, NewerVersion):
         return None
     return event if KINDS[event.type].topic == topic and record.key == event.subject.encode() else None
