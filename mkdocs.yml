@@ -89,6 +89,7 @@ nav:
   - Django:
       - Publish events: docs/outbox.md
       - Handle events: docs/inbox.md
+      - Typed events: docs/events.md
       - Run Celery on Kafka: docs/celery.md
       - Python APIs:
           - Overview: docs/api/README.md
