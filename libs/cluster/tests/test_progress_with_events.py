@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from incident_histories import INCIDENTS, SCENARIOS, Incident, incident_score, progresses
 from repeats import soak_after
-from tinykraft_cluster.evidence_json import evidence_from_json
+from tinykraft_cluster.evidence_json import evidence_from_flat_json, evidence_from_json
 from tinykraft_cluster.progress import Cause, Status, assess
 from tinykraft_cluster.samples import Sample, sample_of, with_evidence
 from tinykraft_cluster.values import Cluster, Group, Member, Position
@@ -18,6 +18,15 @@ EVIDENCE_OF_1_3_0 = """[{
 "t-0":[90000,[600,900,300,1908338681,0,false],[],[3000,3000,3000,3000,3000,3000,3000,3000],[],80000,null,60000,5000,18000,0],
 "t-1":[90000,[450,900,450,1908338681,0,false],[[80000,400,800],[85000,425,850],[90000,450,900]],
 [4000,4000,4000,4000,4000,4000,4000,4000],[[5000,25,50]],90000,5001,90000,5000,null,0]},null]"""
+# Release 1.4.0 wrote this after 171 seconds. Partition 0 is in a crash loop, 1 is read again and again, and 2 has lost records.
+EVIDENCE_OF_1_4_0 = """[{
+"t-0":[171000,[900,1710,810,3112746891,0,false,null,true,false],[],[3000,3000,3000,3000,3000,3000,3000,3000],[],160000,null,90000,
+5000,50000,0,16000,3000,[160000,8,true],null,null,[],0],
+"t-1":[171000,[350,5000,4650,3112746891,0,false,null,true,false],[[160000,250,5000],[165000,300,5000],[170000,350,5000]],
+[4000,4000,4000,4000,4000,4000,4000,4000],[],170000,156000,170000,5000,null,0,0,0,null,[135000,3,1200,400,45000],null,[],0],
+"t-2":[171000,[910,2210,1300,3112746891,500,false,171000,true,false],[[160000,880,2100],[165000,895,2150],[170000,910,2200]],
+[4000,4000,4000,4000,4000,4000,4000,4000],[],170000,156000,170000,5000,null,0,0,0,null,null,[60000,1,335,165,0],
+[[15000,15000,595],[170000,170000,1280],[170000,170000,1280]],0]},null,[1,2603586801,171000,null,false]]"""
 
 
 def at(committed, end, index=0, *, member="m", topic="t", **fields):
@@ -280,11 +289,30 @@ def test_abandoned_group_ranks_below_all_other_trouble():
 
 
 def test_evidence_of_release_1_3_0_is_continued():
-    stored = Sample(90_000, {}, {}, evidence={"g": evidence_from_json(json.loads(EVIDENCE_OF_1_3_0))})
+    stored = Sample(90_000, {}, {}, evidence={"g": evidence_from_flat_json(json.loads(EVIDENCE_OF_1_3_0))})
     group = group_of(at(600, 910, member="b"), at(450, 910, 1, member="b"), members=("b",))
     progress = assess(group, [with_evidence(sample_of(Cluster(), 91_000, [group]), stored)])
     assert [verdict.status for verdict in progress.partitions] == [Status.STUCK, Status.FALLING_BEHIND]
     assert (progress.waited_seconds, progress.commit_seconds) == (29, 4)
+
+
+def test_evidence_of_release_1_4_0_gives_the_verdicts_of_that_release():
+    stored = Sample(171_000, {}, {}, evidence={"g": evidence_from_flat_json(json.loads(EVIDENCE_OF_1_4_0))})
+    losing = at(910, 2220, 2, member="m8", log_start=500, seconds_behind=172)
+    group = group_of(at(900, 1720, member="m8"), at(350, 5000, 1, member="m8"), losing, members=("m8",))
+    progress = assess(group, [with_evidence(sample_of(Cluster(), 172_000, [group]), stored)])
+    assert [(row.status, row.cause, row.waited_seconds, row.consumed_per_second) for row in progress.partitions] == [
+        (Status.STUCK, Cause.CRASH_LOOP, 81, None),
+        (Status.STUCK, Cause.REPLAY, 2, 10),
+        (Status.FALLING_BEHIND, Cause.RECORDS_DELETED, 2, 3),
+    ]
+    assert (progress.restarts, progress.rewinds, progress.replayed, progress.lost, progress.commit_seconds) == (
+        4,
+        3,
+        1200,
+        335,
+        4,
+    )
 
 
 @pytest.mark.parametrize("scenario", ["crash loop", "loss to retention", "replay", "steady delay"])

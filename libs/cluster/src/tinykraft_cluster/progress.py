@@ -4,7 +4,7 @@ One lag figure cannot tell that, because a healthy group on a busy topic always 
 
 1. It sums up what the samples show about each partition (`evidence`), with what has happened to the group (`events`).
 2. It learns how long the group's records usually wait for a commit (`rhythm`).
-3. It judges each partition (`judging`).
+3. It judges each partition (`judging`) by the `facts` that follow from these.
 4. It gives the group the status of its worst partition.
 """
 
@@ -12,11 +12,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from tinykraft_cluster.events import MEMORY_MS, is_remembered
-from tinykraft_cluster.evidence import COMMIT_SECONDS
-from tinykraft_cluster.judging import FEW_RECORDS, Judge
+from tinykraft_cluster.facts import FEW_RECORDS, Facts, GroupFacts
+from tinykraft_cluster.judging import verdict_of
+from tinykraft_cluster.readings import COMMIT_SECONDS
 from tinykraft_cluster.samples import Sample, evidence_of, latest_window
 from tinykraft_cluster.values import REBALANCING_STATES, Group, Position, total_lag
-from tinykraft_cluster.verdicts import Cause, Status, Verdict, is_trouble, severity_of
+from tinykraft_cluster.verdicts import Cause, Finding, Status, Verdict, is_trouble, severity_of
 
 __all__ = ["COMMIT_SECONDS", "FEW_RECORDS", "REBALANCING_STATES", "RECENT_MS", "Cause", "Progress", "Status", "Verdict", "assess"]
 
@@ -103,19 +104,21 @@ def assess(group: Group, samples: Sequence[Sample]) -> Progress:
     """Return the progress of a group in a snapshot. `samples` are ordered from old to new, and end at about that snapshot."""
     recent = [sample for sample in samples if samples[-1].at_ms - sample.at_ms <= RECENT_MS]
     evidence = evidence_of(group.group_id, recent)
-    judge = Judge(group, evidence, latest_window(recent))
-    verdicts = judge.verdicts()
+    facts, window = GroupFacts(group, evidence), latest_window(recent)
+    verdicts = [verdict_of(Facts(facts, position), window) for position in facts.positions]
     counted = [verdict for verdict in verdicts if verdict.cause != Cause.UNSUBSCRIBED]
     measured = [verdict for verdict in counted if verdict.produced_per_second is not None]
     since_ms = evidence.membership.rebalancing_since_ms if group.state in REBALANCING_STATES else None
-    commits = [track.unowned_commits for track in evidence.tracks.values() if is_remembered(track.committed_at_ms, track.at_ms)]
+    commits = [
+        track.commits.unowned for track in evidence.tracks.values() if is_remembered(track.commits.last_at_ms, track.at_ms)
+    ]
     progress = Progress(
         Status.UNKNOWN,
         total_lag(verdict.position for verdict in counted),
         produced_per_second=sum(verdict.produced_per_second or 0 for verdict in measured) if measured else None,
         consumed_per_second=sum(verdict.consumed_per_second or 0 for verdict in measured) if measured else None,
         partitions=tuple(verdicts) if group.positions else (),
-        commit_seconds=None if judge.rhythm.wait_ms is None else judge.rhythm.wait_ms / 1000,
+        commit_seconds=None if facts.rhythm.wait_ms is None else facts.rhythm.wait_ms / 1000,
         deleted_unread=sum(verdict.deleted_unread for verdict in verdicts),
         missing_topics=group.missing_topics,
         rebalancing_seconds=None if since_ms is None else (recent[-1].at_ms - since_ms) / 1000,
@@ -127,15 +130,21 @@ def assess(group: Group, samples: Sequence[Sample]) -> Progress:
     if verdicts:
         progress = _with_worst(progress, counted or verdicts)
     else:
-        status, cause = judge.of_whole_group or (Status.UNKNOWN, Cause.NO_PARTITIONS)
+        status, cause = _without_partitions(facts)
         progress = replace(progress, status=status, cause=cause)
     if group.missing_topics and (progress.status in (Status.CAUGHT_UP, Status.UNKNOWN) or progress.cause == Cause.UNSUBSCRIBED):
         return replace(progress, status=Status.UNKNOWN, cause=Cause.TOPIC_MISSING)
     surplus = (progress.consumed_per_second or 0) - (progress.produced_per_second or 0)
     if progress.status == Status.CATCHING_UP and surplus > 0:
-        unread = sum(track.reading.unread for track in judge.tracks.values() if track.reading.is_subscribed is not False)
+        unread = sum(track.reading.unread for track in facts.tracks.values() if track.reading.is_subscribed is not False)
         return replace(progress, seconds_left=unread / surplus)
     return progress
+
+
+def _without_partitions(facts: GroupFacts) -> Finding:
+    if facts.is_rebalancing:
+        return Status.REBALANCING, None
+    return (Status.UNKNOWN, Cause.NO_PARTITIONS) if facts.has_consumer else (Status.NO_MEMBERS, None)
 
 
 def _urgency(verdict: Verdict) -> tuple[float, ...]:

@@ -7,7 +7,8 @@ from the waits that were seen: the time from a record's arrival to the next chan
 from collections.abc import Collection
 from typing import NamedTuple
 
-from tinykraft_cluster.evidence import WINDOW_MS, Track
+from tinykraft_cluster.commits import Commits
+from tinykraft_cluster.readings import WINDOW_MS
 
 MARGIN_MS = 5000
 # Until its commits have been seen, a consumer may be one that commits every two minutes.
@@ -25,11 +26,11 @@ class Rhythm(NamedTuple):
     timeout_ms: float
 
 
-def rhythm_of(tracks: Collection[Track], interval_ms: int | None = None) -> Rhythm:
+def rhythm_of(partitions: Collection[Commits], interval_ms: int | None = None) -> Rhythm:
     """Return the rhythm of the partitions with the most commits. `interval_ms` is the commit interval, if it is known."""
-    count = max((len(track.waits_ms) for track in tracks), default=0)
-    busiest = [track for track in tracks if len(track.waits_ms) == count]
-    wait_ms = max((wait_ms for track in busiest for wait_ms in usual_waits_ms(track)), default=None)
+    count = max((len(commits.waits_ms) for commits in partitions), default=0)
+    busiest = [commits for commits in partitions if len(commits.waits_ms) == count]
+    wait_ms = max((wait_ms for commits in busiest for wait_ms in usual_waits_ms(commits)), default=None)
     if interval_ms is not None:
         wait_ms = max(wait_ms or 0, interval_ms) if count >= ENOUGH_WAITS else interval_ms
         return Rhythm(wait_ms, timeout_after(wait_ms))
@@ -39,7 +40,7 @@ def rhythm_of(tracks: Collection[Track], interval_ms: int | None = None) -> Rhyt
     # below a fraction of the interval is that fraction to the power of `count`. Waits are measured to about a second.
     possible_interval_ms = (wait_ms + 1000) / RISK ** (1 / count)
     # The interval is also no longer than the time between any two commits.
-    limits_ms = [track.shortest_gap_ms + MARGIN_MS for track in busiest if track.shortest_gap_ms is not None]
+    limits_ms = [commits.shortest_gap_ms + MARGIN_MS for commits in busiest if commits.shortest_gap_ms is not None]
     longest_interval_ms = min(possible_interval_ms, COLD_TIMEOUT_MS, *limits_ms)
     return Rhythm(wait_ms, max(timeout_after(wait_ms), longest_interval_ms))
 
@@ -49,13 +50,13 @@ def timeout_after(wait_ms: int) -> int:
     return max(WINDOW_MS, 2 * wait_ms + MARGIN_MS)
 
 
-def usual_waits_ms(track: Track) -> list[int]:
+def usual_waits_ms(commits: Commits) -> list[int]:
     """Return the waits without the longest, if that was a hang. A hang must not hide the next one."""
-    if not track.waits_ms:
+    if not commits.waits_ms:
         return []
-    *others, longest = sorted(track.waits_ms)
+    *others, longest = sorted(commits.waits_ms)
     is_confirmed = longest <= timeout_after(max(others, default=0))
     # The commit interval is no longer than the time between any two commits.
-    limit_ms = min(COLD_TIMEOUT_MS, timeout_after(track.shortest_gap_ms or COLD_TIMEOUT_MS))
-    is_plausible = len(track.waits_ms) < ENOUGH_WAITS and longest <= limit_ms
+    limit_ms = min(COLD_TIMEOUT_MS, timeout_after(commits.shortest_gap_ms or COLD_TIMEOUT_MS))
+    is_plausible = len(commits.waits_ms) < ENOUGH_WAITS and longest <= limit_ms
     return [*others, longest] if is_confirmed or is_plausible else others

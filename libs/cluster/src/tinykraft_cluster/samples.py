@@ -5,8 +5,9 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from tinykraft_cluster.events import REPEATS, Membership, membership_of
-from tinykraft_cluster.evidence import NO_OWNER, Evidence, Reading, Track, advance, pause, with_member_change
-from tinykraft_cluster.evidence import WINDOW_MS as WINDOW_MS  # noqa: PLC0414 - it is part of this module's interface
+from tinykraft_cluster.evidence import Evidence, Track, advance, pause, with_member_change
+from tinykraft_cluster.readings import NO_OWNER, Reading
+from tinykraft_cluster.readings import WINDOW_MS as WINDOW_MS  # noqa: PLC0414 - it is part of this module's interface
 from tinykraft_cluster.values import REBALANCING_STATES, Cluster, Group, Partition, Position
 
 # Samples that are closer together than this give no meaningful rate.
@@ -154,7 +155,7 @@ def _has_unseen_member(evidence: Evidence, group: GroupSample) -> bool:
     if evidence.membership.size != 0 or evidence.membership.has_generation:
         return False
     return any(
-        track.unowned_commits + 1 >= REPEATS and group.committed.get(name) != track.reading.committed
+        track.commits.unowned + 1 >= REPEATS and group.committed.get(name) != track.reading.committed
         for name, track in evidence.tracks.items()
     )
 
