@@ -25,6 +25,7 @@ GROUPS_MONITORED = "board_web:looks:2:monitored"
 # The console's history of offsets. The number is the version of its format.
 OFFSET_SAMPLES = "board_web:offsets:1:every-{seconds}"
 OFFSET_MARKERS = "board_web:offsets:1:markers"
-EVIDENCE = "board_web:offsets:1:evidence-2"
-# Release 1.3.0 stored its evidence here. The key is only read, until its entries have expired.
-FORMER_EVIDENCE = "board_web:offsets:1:evidence"
+EVIDENCE = "board_web:offsets:1:evidence-3"
+# Earlier releases stored their evidence here. These keys are only read, until their entries have expired.
+EVIDENCE_OF_1_4 = "board_web:offsets:1:evidence-2"
+EVIDENCE_OF_1_3 = "board_web:offsets:1:evidence"

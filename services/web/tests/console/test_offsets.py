@@ -172,10 +172,12 @@ def test_outage_of_the_cluster_does_not_count_as_waiting(record, valkey):
     assert evidence[GROUP].tracks["orders-0"].waited_ms == 4000
 
 
-def test_evidence_under_the_former_key_is_read_and_expires_but_none_is_written_there(valkey):
-    former_key = "board_web:offsets:1:evidence"
-    valkey.zadd(former_key, {zlib.compress(json.dumps([1000, {GROUP: [{}, 5000]}]).encode()): 1000})
-    assert store.latest_evidence(valkey, 0, 2000).evidence[GROUP].interval_ms == 5000
+@pytest.mark.parametrize("former_key", ["board_web:offsets:1:evidence", "board_web:offsets:1:evidence-2"])
+def test_evidence_under_a_former_key_is_read_and_expires_but_none_is_written_there(valkey, former_key):
+    flat_track = [1000, [1, 2, 1, 7, 0, False], [], [], [], 400, None, None, None, None, 0]
+    valkey.zadd(former_key, {zlib.compress(json.dumps([1000, {GROUP: [{"orders-0": flat_track}, 5000]}]).encode()): 1000})
+    evidence = store.latest_evidence(valkey, 0, 2000).evidence[GROUP]
+    assert (evidence.interval_ms, evidence.tracks["orders-0"].waited_ms) == (5000, 600)
     Recorder(valkey).record(1_000_000, cluster((1, 2)))
     assert not valkey.exists(former_key)
     assert "orders-0" in store.latest_evidence(valkey, 0, 1_000_000).evidence[GROUP].tracks

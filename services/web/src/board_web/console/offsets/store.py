@@ -14,15 +14,16 @@ from typing import Any, Literal
 
 from redis import Redis
 from redis.client import Pipeline
-from tinykraft_cluster.evidence_json import evidence_from_json
+from tinykraft_cluster.evidence_json import evidence_from_flat_json, evidence_from_json
 from tinykraft_cluster.samples import GroupSample, Sample
 
-from board_web.valkey_names import EVIDENCE, FORMER_EVIDENCE, OFFSET_MARKERS, OFFSET_SAMPLES
+from board_web.valkey_names import EVIDENCE, EVIDENCE_OF_1_3, EVIDENCE_OF_1_4, OFFSET_MARKERS, OFFSET_SAMPLES
 
 DAY_SECONDS = 24 * 3600
 # The limit for each resolution. A cluster with very many partitions therefore has a shorter history.
 BYTES_MAX = 800_000
 MARKERS_BYTES_MAX = 200_000
+_FORMER_EVIDENCE = (EVIDENCE_OF_1_4, EVIDENCE_OF_1_3)
 
 
 @dataclass(frozen=True)
@@ -75,23 +76,25 @@ def add_evidence(client: Redis, sample: Sample) -> None:
     kept_seconds = RESOLUTIONS[0].kept_seconds
     with client.pipeline(transaction=False) as pipe:
         _append(pipe, EVIDENCE, sample.at_ms, data, kept_seconds=kept_seconds, bytes_max=bytes_max)
-        pipe.zremrangebyscore(FORMER_EVIDENCE, "-inf", f"({sample.at_ms - kept_seconds * 1000}")
+        for key in _FORMER_EVIDENCE:
+            pipe.zremrangebyscore(key, "-inf", f"({sample.at_ms - kept_seconds * 1000}")
         pipe.execute()
 
 
 def latest_evidence(client: Redis, from_ms: int, until_ms: int) -> Sample | None:
     """Return the last evidence of this time, in a sample without groups."""
-    for key in (EVIDENCE, FORMER_EVIDENCE):
+    for key in (EVIDENCE, *_FORMER_EVIDENCE):
         entries: Any = client.zrevrangebyscore(key, until_ms, from_ms, start=0, num=1)
         if entries:
-            return _decode_evidence(entries[0])
+            return _decode_evidence(key, entries[0])
     return None
 
 
 @lru_cache(1)
-def _decode_evidence(data: bytes) -> Sample:
+def _decode_evidence(key: str, data: bytes) -> Sample:
+    from_json = evidence_from_json if key == EVIDENCE else evidence_from_flat_json
     at_ms, groups = json.loads(zlib.decompress(data))
-    return Sample(at_ms, {}, {}, evidence={group_id: evidence_from_json(fields) for group_id, fields in groups.items()})
+    return Sample(at_ms, {}, {}, evidence={group_id: from_json(fields) for group_id, fields in groups.items()})
 
 
 def add_markers(client: Redis, markers: Iterable[Marker]) -> None:
