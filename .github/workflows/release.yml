@@ -63,7 +63,7 @@ jobs:
         run: |
           python3 -m venv "$RUNNER_TEMP/build"
           "$RUNNER_TEMP/build/bin/pip" install -c constraints.txt build cython pdm-backend
-          for project in . broker libs/celery libs/servicekit; do
+          for project in . broker libs/celery libs/cluster libs/servicekit; do
             "$RUNNER_TEMP/build/bin/python" -m build --no-isolation --outdir "$RUNNER_TEMP/release" "$project"
           done
       - name: Images
