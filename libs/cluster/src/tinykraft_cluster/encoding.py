@@ -27,6 +27,8 @@ def plain(value: object) -> Json:
         newer_fields = value.transactions_complete, tuple(value.share_groups.values()), value.denied
         return (value.cluster_id, value.quorum, value.groups_complete, *maps, *newer_fields, value.failures, value.has_quorum)
     fields = tuple(vars(value).values())
+    if isinstance(value, Group) and value.blind_spot is None:
+        return fields[:-1]  # During an upgrade, pages of release 1.4.0 read this, and they refuse a field that they do not know.
     return (type(value).__name__, *fields) if type(value).__name__ in KINDS else fields
 
 

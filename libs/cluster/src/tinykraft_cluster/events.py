@@ -7,7 +7,7 @@ forgotten `MEMORY_MS` after the last of their kind. The values have a fixed size
 import zlib
 from typing import NamedTuple
 
-from tinykraft_cluster.values import REBALANCING_STATES, Group
+from tinykraft_cluster.values import REBALANCING_STATES, BlindSpot, Group
 
 # This is twice the longest pause of a crash loop in Kubernetes, and twice the default of `max.poll.interval.ms`.
 MEMORY_MS = 600_000
@@ -23,6 +23,7 @@ class Membership(NamedTuple):
     - `seen_at_ms`: when the group last had a member, or None if that was not within `MEMORY_MS`.
     - `rebalancing_since_ms`: when the present rebalance was first seen, or None if there is none.
     - `has_generation`: whether the fingerprint covers a classic group's generation.
+    - `has_unseen_topics`: whether the last members read a topic that this client does not see, or None if that is unknown.
     """
 
     size: int | None = None
@@ -30,6 +31,7 @@ class Membership(NamedTuple):
     seen_at_ms: int | None = None
     rebalancing_since_ms: int | None = None
     has_generation: bool = False
+    has_unseen_topics: bool | None = None
 
     def growth_since(self, before: "Membership") -> int | None:
         """Return by how many members the group has grown, which is 0 if some were replaced. Return None without a change."""
@@ -44,7 +46,8 @@ class Membership(NamedTuple):
             seen_at_ms = before.seen_at_ms
         is_same_rebalance = None not in (before.rebalancing_since_ms, self.rebalancing_since_ms)
         since_ms = before.rebalancing_since_ms if is_same_rebalance else self.rebalancing_since_ms
-        return self._replace(seen_at_ms=seen_at_ms, rebalancing_since_ms=since_ms)
+        has_unseen_topics = before.has_unseen_topics if self.has_unseen_topics is None else self.has_unseen_topics
+        return self._replace(seen_at_ms=seen_at_ms, rebalancing_since_ms=since_ms, has_unseen_topics=has_unseen_topics)
 
 
 class Churn(NamedTuple):
@@ -87,7 +90,16 @@ def membership_of(group: Group, at_ms: int) -> Membership:
     seen_at_ms = None if group.member_count == 0 else at_ms
     rebalancing_since_ms = at_ms if group.state in REBALANCING_STATES else None
     has_generation = group.unseen_generation is not None
-    return Membership(group.member_count, zlib.crc32(identity.encode()), seen_at_ms, rebalancing_since_ms, has_generation)
+    fingerprint = zlib.crc32(identity.encode())
+    return Membership(
+        group.member_count, fingerprint, seen_at_ms, rebalancing_since_ms, has_generation, _has_unseen_topics(group)
+    )
+
+
+def _has_unseen_topics(group: Group) -> bool | None:
+    if group.missing_topics or group.blind_spot == BlindSpot.HIDDEN_TOPIC:
+        return True
+    return None if group.subscribed_topics is None else False
 
 
 def with_change(churn: Churn | None, at_ms: int, growth: int) -> Churn:

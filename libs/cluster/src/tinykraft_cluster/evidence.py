@@ -12,6 +12,7 @@ from tinykraft_cluster.delays import TRAILING_MS, Delay, with_delay
 from tinykraft_cluster.events import MEMORY_MS, REPEATS, Jumps, Membership, is_remembered, with_change, with_jump
 from tinykraft_cluster.pace import Checkpoint, Pace
 from tinykraft_cluster.readings import COMMIT_SECONDS, GAP_MS, MARKER_OFFSETS, NO_OWNER, Reading
+from tinykraft_cluster.subscriptions import Subscription
 from tinykraft_cluster.waits import NO_WAIT, Wait
 
 
@@ -30,6 +31,7 @@ class Track(NamedTuple):
     delays: tuple[Delay, ...] = ()
     rewinds: Jumps | None = None
     losses: Jumps | None = None
+    subscription: Subscription = Subscription()
 
     @property
     def waited_ms(self) -> int:
@@ -137,7 +139,7 @@ def _without_commit(track: Track, at_ms: int, reading: Reading) -> Track:
 
 
 def _with_reset(track: Track, at_ms: int, reading: Reading) -> Track:
-    """Begin anew after the offset has moved back or was deleted. Only the rhythm and the earlier jumps are still valid."""
+    """Begin anew after the offset has moved back or was deleted. The rhythm, the jumps and the subscription are still valid."""
     origin, rewinds = track.reading.committed or 0, track.rewinds
     # An offset beyond the end is that of a log that was truncated or created again, so no record is read twice.
     if reading.committed is not None and origin <= reading.end:
@@ -147,7 +149,7 @@ def _with_reset(track: Track, at_ms: int, reading: Reading) -> Track:
         rewinds = with_jump(rewinds if is_same_records and is_by_consumer else None, at_ms, origin, origin - reading.committed)
     unowned = track.commits.unowned if reading.owner == NO_OWNER else 0
     commits = Commits(unowned=unowned).with_rhythm_of(track.commits)
-    return Track(at_ms, reading, commits=commits, rewinds=rewinds, losses=track.losses)
+    return Track(at_ms, reading, commits=commits, rewinds=rewinds, losses=track.losses, subscription=track.subscription)
 
 
 def _with_undated_commit(track: Track) -> Track:

@@ -11,6 +11,7 @@ from tinykraft_cluster.events import Churn, Jumps, Membership
 from tinykraft_cluster.evidence import Evidence, Track
 from tinykraft_cluster.pace import Checkpoint, Pace
 from tinykraft_cluster.readings import Reading
+from tinykraft_cluster.subscriptions import Subscription
 from tinykraft_cluster.waits import Wait
 
 
@@ -56,7 +57,14 @@ def _divided(flat: _FlatTrack) -> Track:
         flat.at_ms,
         flat.reading,
         Wait(flat.waiting_since_ms, flat.inherited_wait_ms, flat.unowned_wait_ms, flat.rebalance_wait_ms, flat.churn),
-        Commits(flat.waits_ms, flat.committed_at_ms, flat.shortest_gap_ms, flat.unowned_commits, flat.interrupted_commits),
+        Commits(
+            flat.waits_ms,
+            flat.committed_at_ms,
+            flat.shortest_gap_ms,
+            flat.unowned_commits,
+            flat.interrupted_commits,
+            flat.committed_at_ms,
+        ),
         Pace(flat.checkpoints, flat.backlog_since_ms, flat.troughs),
         flat.delays,
         flat.rewinds,
@@ -75,6 +83,7 @@ def _track(fields: Any) -> Track:
         delays=tuple(map(Delay._make, stored.delays)),
         rewinds=stored.rewinds and Jumps(*stored.rewinds),
         losses=stored.losses and Jumps(*stored.losses),
+        subscription=Subscription(*stored.subscription),
     )
 
 

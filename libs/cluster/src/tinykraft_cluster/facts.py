@@ -8,7 +8,7 @@ from collections import defaultdict
 from tinykraft_cluster.delays import growing_at_ms, steady_delay_ms
 from tinykraft_cluster.events import MEMORY_MS, REPEATS
 from tinykraft_cluster.evidence import Evidence, Track, advance
-from tinykraft_cluster.readings import COMMIT_SECONDS, GRACE_MS, MARKER_OFFSETS, NO_OWNER, Reading
+from tinykraft_cluster.readings import COMMIT_SECONDS, GRACE_MS, MARKER_OFFSETS, NO_OWNER, WINDOW_MS, Reading
 from tinykraft_cluster.rhythm import COLD_TIMEOUT_MS, MARGIN_MS, rhythm_of, timeout_after, usual_waits_ms
 from tinykraft_cluster.samples import partition_name, reading_of
 from tinykraft_cluster.values import REBALANCING_STATES, SHARE, Group, Position
@@ -125,7 +125,13 @@ class Facts:
 
     @property
     def is_on_time(self) -> bool:
-        return self.track.waited_ms <= (self.group.rhythm.wait_ms or 0) + COMMIT_SECONDS * 1000
+        return self.track.waited_ms <= self._usual_wait_ms()
+
+    @property
+    def is_advancing(self) -> bool:
+        """Whether the offset has moved lately. Unlike a record's wait, this time goes on through rebalances and outages."""
+        moved_at_ms = self.track.commits.moved_at_ms
+        return moved_at_ms is not None and self.track.at_ms - moved_at_ms <= max(WINDOW_MS, self._usual_wait_ms())
 
     @property
     def is_overdue(self) -> bool:
@@ -153,6 +159,9 @@ class Facts:
         """The wait after which the partition is stuck. Without an owner, even a rare commit is not worth waiting for."""
         timeout_ms = self._commit_timeout_ms()
         return min(timeout_ms, GRACE_MS) if self.is_unassigned else timeout_ms
+
+    def _usual_wait_ms(self) -> float:
+        return (self.group.rhythm.wait_ms or 0) + COMMIT_SECONDS * 1000
 
     def _commit_timeout_ms(self) -> float:
         rhythm, track = self.group.rhythm, self.track

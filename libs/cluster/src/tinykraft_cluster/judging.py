@@ -47,9 +47,22 @@ def _crash_loop(facts: Facts) -> Finding | None:
     return Status.STUCK, Cause.OFFSET_PAST_END if facts.stays_past_end else Cause.CRASH_LOOP
 
 
+def _lost_consumer(facts: Facts) -> Finding | None:
+    """Do records wait in a topic whose last consumer has left the group, without being replaced?"""
+    track = facts.track
+    if facts.reading.is_subscribed is not False or not track.subscription.has_lost_member or not facts.reading.unread:
+        return None
+    is_late = max(track.waited_ms, track.wait.inherited_ms or 0) >= min(facts.timeout_ms, GRACE_MS)
+    return Status.STUCK if is_late else Status.UNKNOWN, Cause.CONSUMER_LEFT
+
+
 def _left_topic(facts: Facts) -> Finding | None:
-    """Has the group left the topic?"""
-    return (Status.NO_MEMBERS, Cause.UNSUBSCRIBED) if facts.reading.is_subscribed is False else None
+    """Has the group left the topic? If that was not seen and records still arrive, its consumer may as well have died."""
+    if facts.reading.is_subscribed is not False:
+        return None
+    subscription = facts.track.subscription
+    is_busy = subscription.ended_at_ms is not None and facts.reading.end > subscription.end_offset and facts.reading.unread > 0
+    return Status.UNKNOWN if is_busy and subscription.members is None else Status.NO_MEMBERS, Cause.UNSUBSCRIBED
 
 
 def _past_end(facts: Facts) -> Finding | None:
@@ -147,6 +160,7 @@ _QUESTIONS: tuple[Callable[[Facts], Finding | None], ...] = (
     # A loop keeps changing the group's state, so it is looked for before anything that depends on the present one.
     _replay_loop,
     _crash_loop,
+    _lost_consumer,
     _left_topic,
     _past_end,
     _no_consumer,
@@ -174,7 +188,7 @@ def verdict_of(facts: Facts, window: Window | None) -> Verdict:
     track = facts.track
     is_waiting = track.wait.since_ms is not None and not facts.reading.is_past_end
     left_ms = facts.timeout_ms - track.waited_ms if is_waiting and status == Status.UNKNOWN else 0
-    rates = _rates(facts, window)
+    rates = _rates(facts, window, is_halted=status == Status.STUCK and cause != Cause.REPLAY)
     return Verdict(
         facts.position,
         status,
@@ -225,11 +239,11 @@ def _is_recurring(jumps: Jumps | None, at_ms: int) -> bool:
     return jumps is not None and jumps.times > 1 and at_ms - jumps.at_ms <= max(GRACE_MS, timeout_after(jumps.gap_ms))
 
 
-def _rates(facts: Facts, window: Window | None) -> Rates | None:
+def _rates(facts: Facts, window: Window | None, *, is_halted: bool) -> Rates | None:
     """Measure from commit to commit, because a fixed window holds sometimes more commits and sometimes fewer."""
     pace = facts.track.pace
     has_consumer = facts.group.snapshot.member_count != 0 or facts.track.commits.unowned >= REPEATS
-    is_read = has_consumer and facts.is_on_time
+    is_read = has_consumer and facts.is_on_time and facts.is_advancing and not is_halted
     rates = backlog_rates(pace) or rates_between(pace.checkpoints)
     if rates is not None and rates.consumed and is_read:
         return rates

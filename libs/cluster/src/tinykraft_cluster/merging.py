@@ -14,7 +14,7 @@ from tinykraft_cluster.group_details import ShareOffset, ShareOffsets
 from tinykraft_cluster.queries import Coordinated, Names, Overview, Reassignments
 from tinykraft_cluster.record_times import Place
 from tinykraft_cluster.transactions import NONE_OPEN, Opened
-from tinykraft_cluster.values import SHARE, STREAMS, Group, Member, Partition, Position, TopicPartition, Transaction
+from tinykraft_cluster.values import SHARE, STREAMS, BlindSpot, Group, Member, Partition, Position, TopicPartition, Transaction
 
 OFFSETS_TOPIC = "__consumer_offsets"
 TRANSACTIONS_TOPIC = "__transaction_state"
@@ -151,7 +151,8 @@ def with_share_offsets(group: Group, partitions: Mapping[TopicPartition, Partiti
     for key in sorted(assigned.keys() | (known.keys() & partitions.keys())):
         position = assigned.get(key) or _position(group.group_id, key, None, partitions[key])
         positions.append(_with_share_offset(position, known[key]) if key in known else position)
-    return replace(group, positions=tuple(positions))
+    blind_spot = None if group.group_id in offsets else BlindSpot.ERROR
+    return replace(group, positions=tuple(positions), blind_spot=group.blind_spot or blind_spot)
 
 
 def _with_share_offset(position: Position, offset: ShareOffset | None) -> Position:
@@ -230,6 +231,7 @@ def _group(
         group.epoch,
         missing_topics=missing,
         subscribed_topics=tuple(sorted(group.subscribed)) if group.is_subscription_known else None,
+        blind_spot=group.blind_spot,
     )
 
 

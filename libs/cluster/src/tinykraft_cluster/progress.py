@@ -5,18 +5,18 @@ One lag figure cannot tell that, because a healthy group on a busy topic always 
 1. It sums up what the samples show about each partition (`evidence`), with what has happened to the group (`events`).
 2. It learns how long the group's records usually wait for a commit (`rhythm`).
 3. It judges each partition (`judging`) by the `facts` that follow from these.
-4. It gives the group the status of its worst partition.
+4. It gives the group the status of its worst partition. A group of which a part cannot be seen is never healthy.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from tinykraft_cluster.events import MEMORY_MS, is_remembered
+from tinykraft_cluster.events import MEMORY_MS, Membership, is_remembered
 from tinykraft_cluster.facts import FEW_RECORDS, Facts, GroupFacts
 from tinykraft_cluster.judging import verdict_of
 from tinykraft_cluster.readings import COMMIT_SECONDS
 from tinykraft_cluster.samples import Sample, evidence_of, latest_window
-from tinykraft_cluster.values import REBALANCING_STATES, Group, Position, total_lag
+from tinykraft_cluster.values import REBALANCING_STATES, BlindSpot, Group, Position, total_lag
 from tinykraft_cluster.verdicts import Cause, Finding, Status, Verdict, is_trouble, severity_of
 
 __all__ = ["COMMIT_SECONDS", "FEW_RECORDS", "REBALANCING_STATES", "RECENT_MS", "Cause", "Progress", "Status", "Verdict", "assess"]
@@ -84,7 +84,16 @@ class Progress:
         is_between_restarts = self.status == Status.NO_MEMBERS and self.restarts > 0
         # One move of the offsets may be an operator's reset, or the beginning of a series.
         awaits_more_commits = self.cause in (Cause.OFFSETS_MOVED, Cause.REPLAY) and bool(self.lag)
-        return self.status in (Status.UNKNOWN, Status.REBALANCING) or is_between_restarts or awaits_more_commits
+        is_unknown = self.status in (Status.UNKNOWN, Status.REBALANCING) or self.cause == Cause.OFFSETS_UNSEEN
+        return is_unknown or is_between_restarts or awaits_more_commits
+
+    @property
+    def trouble_at(self) -> Position | None:
+        """The partition that an alert names. It is None without trouble, and if Kafka does not name the partition."""
+        troubled = [verdict for verdict in self.partitions if verdict.is_in_trouble]
+        # Among equals the largest lag counts, unless the cause is about one of them.
+        worst = max(troubled, key=lambda row: (row.position == self.cause_at, row.rank, row.position.lag or 0), default=None)
+        return worst and worst.position
 
     @property
     def rank(self) -> int:
@@ -132,8 +141,7 @@ def assess(group: Group, samples: Sequence[Sample]) -> Progress:
     else:
         status, cause = _without_partitions(facts)
         progress = replace(progress, status=status, cause=cause)
-    if group.missing_topics and (progress.status in (Status.CAUGHT_UP, Status.UNKNOWN) or progress.cause == Cause.UNSUBSCRIBED):
-        return replace(progress, status=Status.UNKNOWN, cause=Cause.TOPIC_MISSING)
+    progress = _with_unseen_parts(progress, group, evidence.membership)
     surplus = (progress.consumed_per_second or 0) - (progress.produced_per_second or 0)
     if progress.status == Status.CATCHING_UP and surplus > 0:
         unread = sum(track.reading.unread for track in facts.tracks.values() if track.reading.is_subscribed is not False)
@@ -145,6 +153,30 @@ def _without_partitions(facts: GroupFacts) -> Finding:
     if facts.is_rebalancing:
         return Status.REBALANCING, None
     return (Status.UNKNOWN, Cause.NO_PARTITIONS) if facts.has_consumer else (Status.NO_MEMBERS, None)
+
+
+def _with_unseen_parts(progress: Progress, group: Group, membership: Membership) -> Progress:
+    """Keep a group from passing as healthy by its visible part. Trouble that shows in that part says more, so it stays."""
+    has_unseen_topic = bool(group.missing_topics) or group.blind_spot == BlindSpot.HIDDEN_TOPIC
+    has_bad_status = progress.is_in_trouble and progress.status not in (Status.CAUGHT_UP, Status.UNKNOWN)
+    if has_unseen_topic and not has_bad_status:
+        return _unknown(progress, Cause.TOPIC_MISSING)
+    if progress.is_in_trouble:
+        return progress
+    if group.blind_spot == BlindSpot.ERROR:
+        return _unknown(progress, Cause.NO_RESPONSE)
+    # Kafka leaves out the offsets in hidden topics without an error, and only a member's subscription would show them.
+    if group.member_count == 0 and (membership.has_unseen_topics or not group.positions):
+        return replace(progress, status=Status.NO_MEMBERS, cause=Cause.OFFSETS_UNSEEN, cause_at=None)
+    if any((verdict.status, verdict.cause) == (Status.UNKNOWN, Cause.UNSUBSCRIBED) for verdict in progress.partitions):
+        return _unknown(progress, Cause.UNSUBSCRIBED)
+    return progress
+
+
+def _unknown(progress: Progress, cause: Cause) -> Progress:
+    """Make the status unknown for this cause, with the first partition that has both, if any does."""
+    positions = (row.position for row in progress.partitions if (row.status, row.cause) == (Status.UNKNOWN, cause))
+    return replace(progress, status=Status.UNKNOWN, cause=cause, cause_at=next(positions, None), stuck_in_seconds=None)
 
 
 def _urgency(verdict: Verdict) -> tuple[float, ...]:

@@ -60,7 +60,19 @@ from tinykraft_wire.protocol.messages.streams_group_describe import StreamsGroup
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.values import CLASSIC, SHARE, STREAMS, Broker, Member, Partition, Quorum, TopicPartition, Voter
+from tinykraft_cluster.values import (
+    CLASSIC,
+    SHARE,
+    STREAMS,
+    WITHOUT_MEMBERS,
+    BlindSpot,
+    Broker,
+    Member,
+    Partition,
+    Quorum,
+    TopicPartition,
+    Voter,
+)
 
 METADATA_TOPIC = "__cluster_metadata"
 LATEST, EARLIEST = -1, -2  # The special timestamps of a ListOffsets request.
@@ -82,7 +94,7 @@ LIST_REASSIGNMENTS = ListPartitionReassignmentsRequest()
 # For each partition, the replicas that are being added and those that are being removed.
 Reassignments = dict[TopicPartition, tuple[tuple[int, ...], tuple[int, ...]]]
 # A group that was deleted or converted since it was listed, that reads a topic which this client may not see, or whose type is
-# disabled, cannot be described. It is shown as it was listed.
+# disabled, cannot be described. It is shown as it was listed, with a blind spot.
 NOT_DESCRIBED = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION)
 Descriptions = DescribeGroupsResponse | ConsumerGroupDescribeResponse | ShareGroupDescribeResponse | StreamsGroupDescribeResponse
 
@@ -123,6 +135,7 @@ class Coordinated:
     subscribed: frozenset[str] = frozenset()
     is_denied: bool = False  # The group is listed, but this client may not describe it.
     is_subscription_known: bool = False  # The group has members, and `subscribed` has the topics of them all.
+    blind_spot: BlindSpot | None = None
 
 
 async def overview(connection: Connection) -> Overview:
@@ -349,17 +362,40 @@ def _coordinated(listing: ListGroupsResponse, *responses: OffsetFetchResponse | 
     by_id = {group.group_id: group for group in _listed(listing)}
     committed: dict[str, dict[TopicPartition, int]] = {}
     denied: set[str] = set()
+    errors: dict[str, set[int]] = defaultdict(set)
     for response in responses:
         denied |= {group.group_id for group in response.groups if group.error_code == ErrorCode.GROUP_AUTHORIZATION_FAILED}
+        for group_id, code in _partial_errors(response, by_id):
+            errors[group_id].add(code)
         if isinstance(response, OffsetFetchResponse):
             committed = _committed(response)
         else:
             by_id |= {group_id: replace(by_id[group_id], **fields) for group_id, fields in _described_groups(response)}
     return tuple(
-        replace(group, committed=committed.get(name, {}), is_denied=name in denied)
+        replace(group, committed=committed.get(name, {}), is_denied=name in denied, blind_spot=_blind_spot(errors[name]))
         for name, group in by_id.items()
         if name in committed or name in denied or group.type == SHARE  # share groups commit no offsets
     )
+
+
+def _partial_errors(response: OffsetFetchResponse | Descriptions, listed: Mapping[str, Coordinated]) -> Iterator[tuple[str, int]]:
+    """Yield a group's id and the code of each error that leaves only a part of the group to be seen."""
+    if isinstance(response, OffsetFetchResponse):
+        for offsets_of_group in response.groups:
+            partitions = [partition for topic in offsets_of_group.topics for partition in topic.partitions]
+            yield from ((offsets_of_group.group_id, partition.error_code) for partition in partitions if partition.error_code)
+        return
+    for group in response.groups:
+        # The description of a group without members would add nothing, unless it is refused because of a topic.
+        is_needed = listed[group.group_id].state not in WITHOUT_MEMBERS
+        if group.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED or (group.error_code in NOT_DESCRIBED and is_needed):
+            yield group.group_id, group.error_code
+
+
+def _blind_spot(error_codes: set[int]) -> BlindSpot | None:
+    if ErrorCode.TOPIC_AUTHORIZATION_FAILED in error_codes:
+        return BlindSpot.HIDDEN_TOPIC
+    return BlindSpot.ERROR if error_codes else None
 
 
 def _described_groups(response: Descriptions) -> Iterator[tuple[str, dict[str, Any]]]:

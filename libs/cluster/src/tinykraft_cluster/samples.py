@@ -144,7 +144,7 @@ def _advanced(evidence: Evidence, sample: Sample, group_id: str) -> Evidence:
     for name, reading in readings.items():
         track = evidence.tracks.get(name)
         if reading is not None:
-            tracks[name] = _advanced_track(track, sample.at_ms, reading, growth)
+            tracks[name] = _advanced_track(track, sample.at_ms, reading, membership, growth)
         elif track is not None:
             tracks[name] = pause(track, sample.at_ms)
     return Evidence(tracks, evidence.interval_ms, membership)
@@ -170,8 +170,9 @@ def _unlisted_readings(evidence: Evidence, group: GroupSample, membership: Membe
     }
 
 
-def _advanced_track(before: Track | None, at_ms: int, reading: Reading, growth: int | None) -> Track:
+def _advanced_track(before: Track | None, at_ms: int, reading: Reading, membership: Membership, growth: int | None) -> Track:
     track = advance(before, at_ms, reading)
+    track = track._replace(subscription=track.subscription.following(at_ms, track.reading, membership.size))
     if before is None or growth is None:
         return track
     # Members that come and go mean nothing to a topic that none of them wants.

@@ -5,6 +5,7 @@ A field is None when it could not be read, such as the offsets of a partition wh
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum
 
 TopicPartition = tuple[str, int]
 CLASSIC, CONSUMER, SHARE, STREAMS = "classic", "consumer", "share", "streams"  # Types of groups, as Kafka names them.
@@ -176,6 +177,13 @@ def total_lag(positions: Iterable[Position]) -> int | None:
     return None if not lags or None in lags else sum(lag or 0 for lag in lags)
 
 
+class BlindSpot(StrEnum):
+    """Why a snapshot may lack some of a group's members or positions."""
+
+    HIDDEN_TOPIC = "hidden_topic"  # The group reads a topic that this client may not describe, and Kafka does not name it.
+    ERROR = "error"  # The coordinator did not give the group's description or some of its offsets.
+
+
 @dataclass(frozen=True)
 class Group:
     """A group that reads topics. `type` is `classic`, `consumer` (KIP-848), `share` (KIP-932) or `streams` (KIP-1071).
@@ -189,6 +197,7 @@ class Group:
       subscription of one is unknown, as it is while a classic group rebalances.
     - `unseen_generation`: for a classic group without members, the latest generation whose members came and went between two
       snapshots of a `Watch`. It is None if no such visit is known.
+    - `blind_spot`: why members or positions may be missing, or None.
     """
 
     group_id: str
@@ -201,6 +210,7 @@ class Group:
     missing_topics: tuple[str, ...] = ()
     subscribed_topics: tuple[str, ...] | None = None
     unseen_generation: int | None = None
+    blind_spot: BlindSpot | None = None
 
     @property
     def member_count(self) -> int | None:

@@ -40,6 +40,8 @@ class Cause(StrEnum):
     OVERLOADED_PARTITION = "overloaded_partition"  # One partition falls behind, and has most of its topic's lag.
     STEADY_DELAY = "steady_delay"  # Each record is read after about the same delay, as in a retry topic.
     UNSUBSCRIBED = "unsubscribed"  # The group has left the topic, and only its offsets remain.
+    CONSUMER_LEFT = "consumer_left"  # A topic's last consumer has left the group, and none has replaced it.
+    OFFSETS_UNSEEN = "offsets_unseen"  # A group without members may have offsets that this client may not see.
 
 
 Finding = tuple[Status, Cause | None]
@@ -47,7 +49,7 @@ Finding = tuple[Status, Cause | None]
 # These causes need somebody's attention, even if the status alone does not.
 _FAULTS = (Cause.RECORDS_DELETED, Cause.TOPIC_MISSING, Cause.OFFSET_PAST_END)
 # Healthy groups show these too. They are trouble only once they have lasted so long that the group is stuck.
-_SUSPICIONS = (Cause.NO_COMMIT, Cause.OPEN_TRANSACTION, Cause.UNASSIGNED)
+_SUSPICIONS = (Cause.NO_COMMIT, Cause.OPEN_TRANSACTION, Cause.UNASSIGNED, Cause.CONSUMER_LEFT)
 _BEST_TO_WORST: tuple[Status | Cause, ...] = (
     Status.CAUGHT_UP,
     Status.UNKNOWN,

@@ -52,6 +52,8 @@ CAUSE_LABELS = {
     Cause.OVERLOADED_PARTITION: gettext_noop("overloaded partition"),
     Cause.STEADY_DELAY: gettext_noop("steady delay"),
     Cause.UNSUBSCRIBED: gettext_noop("no longer subscribed"),
+    Cause.CONSUMER_LEFT: gettext_noop("a topic has lost its consumer"),
+    Cause.OFFSETS_UNSEEN: gettext_noop("offsets may be hidden"),
 }
 
 
@@ -124,6 +126,9 @@ def explain(group: Group, progress: Progress) -> list[Sentence]:
     """
     values = _values(progress)
     templates = [_of_cause(progress) or _of_status(group, progress), *_details(group, progress)]
+    names_partition = "%(place)s" in templates[0] or "%(partition)s" in templates[0]
+    if progress.trouble_at and not names_partition:
+        templates.append(gettext_noop("The worst partition is %(worst)s."))
     return [Sentence(text, {name: value for name, value in values.items() if f"%({name})s" in text}) for text in templates]
 
 
@@ -150,6 +155,8 @@ def _values(progress: Progress) -> dict[str, Value]:
         "lost": Count(progress.lost),
         "topics": ", ".join(progress.missing_topics),
     }
+    if worst := progress.trouble_at:
+        values["worst"] = partition_name(worst.topic, worst.partition)
     position = progress.cause_at or progress.stuck_at
     if position is None:
         return values
@@ -188,6 +195,13 @@ _SENTENCES: dict[Cause | None, str] = {
     ),
     Cause.STEADY_DELAY: gettext_noop("the group reads records about %(delay)s after they arrive, and this delay is steady."),
     Cause.UNSUBSCRIBED: gettext_noop("the group no longer subscribes to %(topic)s, but its committed offsets are kept."),
+    Cause.CONSUMER_LEFT: gettext_noop(
+        "the last consumer of %(topic)s has left the group, and the record at %(place)s waits. Start one, or delete the "
+        "group's offsets in this topic if it is no longer read."
+    ),
+    Cause.OFFSETS_UNSEEN: gettext_noop(
+        "the group has no consumer at present, and may have offsets in topics that this user may not see."
+    ),
     Cause.TOPIC_MISSING: gettext_noop("the topic %(topics)s does not exist, or this user may not see it."),
     Cause.OFFSET_PAST_END: gettext_noop(
         "the committed offset %(offset)s is past the end of %(partition)s, which is %(end)s. Reset it, or records may be skipped."
@@ -226,6 +240,15 @@ def _of_cause(progress: Progress) -> str | None:  # noqa: PLR0911 - each case is
             return gettext_noop(
                 "%(partition)s has records, but no committed offset. Its consumer may be blocked at the first record, or may "
                 "have started at the end. A new record there will show which."
+            )
+        case Cause.TOPIC_MISSING if not progress.missing_topics:
+            return gettext_noop("the group reads a topic that this user may not see, and Kafka does not name it.")
+        case Cause.OFFSETS_UNSEEN if not progress.partitions:
+            return gettext_noop("the group has no consumer at present. It has no offsets, or this user may not see its topics.")
+        case Cause.UNSUBSCRIBED if progress.status == Status.UNKNOWN:
+            return gettext_noop(
+                "records arrive in %(partition)s, but no member subscribes to its topic. Its consumer may have died. If the "
+                "topic is no longer read, delete the group's offsets in it."
             )
         case Cause.CRASH_LOOP if progress.status == Status.FALLING_BEHIND:
             return gettext_noop(

@@ -52,6 +52,18 @@ def test_metrics_have_status_cause_and_both_lags() -> None:
     assert values == [1, 0, 3, 7.5]
 
 
+def test_metrics_name_the_partition_only_of_a_group_in_trouble() -> None:
+    [sample] = scraped(pages_of(HEALTHY, STUCK))["tinykraft_group_trouble_info"]
+    assert sample.labels == {"cluster_id": "c", "group": "stuck", "topic": "orders", "partition": "0"}
+
+
+def test_metrics_count_the_chosen_groups_that_may_not_be_described() -> None:
+    denials = Denial("Describe", "group", "g"), Denial("Describe", "group", "ignored"), Denial("Read", "topic", "orders")
+    latest = serving.LatestPoll()
+    latest.replace(Poll([], is_complete=True, denied=GroupFilter.of(ignore=["ignored"]).relevant(denials)))
+    assert scraped(latest)["tinykraft_groups_denied"][0].value == 1
+
+
 def test_group_whose_members_are_unknown_gives_no_sign_of_life() -> None:
     undescribed = replace(STUCK, group=replace(STUCK.group, state="Unknown"))
     assert scraped(pages_of(undescribed))["tinykraft_group_abandoned"] == []
@@ -62,7 +74,7 @@ def test_live_group_in_trouble_survives_the_bound_and_the_omission_is_counted() 
     samples = scraped(pages_of(*abandoned, HEALTHY, STUCK))
     assert samples["tinykraft_group_in_trouble"][0].labels["group"] == "stuck"
     assert samples["tinykraft_groups_omitted"][0].value == 2
-    assert sum(map(len, samples.values())) == 5003
+    assert sum(map(len, samples.values())) == 6004
 
 
 def test_odd_names_stay_text_and_long_ones_stay_distinct() -> None:

@@ -50,7 +50,7 @@ async def poll_groups(
                 [WatchedGroup(chosen[name], progress[name], tuple(lags.get(name) for lags in recent_lags)) for name in chosen],
                 cluster.groups_complete,
                 error,
-                cluster.denied,
+                group_filter.relevant(cluster.denied),
                 cluster.failures,
                 cluster.cluster_id,
                 filtered_out=tuple(name for name in all_groups if name not in chosen),

@@ -32,7 +32,7 @@ class Poll:
     - `groups`: the groups that the filter accepts, sorted by id.
     - `is_complete`: False if groups may be missing, because a coordinator did not respond.
     - `error`: why no broker responded, or an empty string.
-    - `denied`, `failures`, `cluster_id`: those of the snapshot.
+    - `denied`, `failures`, `cluster_id`: those of the snapshot, without the denials of groups that the filter does not accept.
     - `filtered_out`: the ids of the groups that the filter does not accept.
     """
 

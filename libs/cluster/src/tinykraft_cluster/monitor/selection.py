@@ -8,6 +8,8 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Self
 
+from tinykraft_cluster.values import Denial
+
 # In a regular expression, `orders-*` only repeats the hyphen. It would be accepted, and then match none of the groups it was
 # meant for.
 _SHELL_WILDCARD = re.compile(r"(?<!\\)[\w-]\*|^\*")
@@ -45,6 +47,10 @@ class GroupFilter:
     def accepts(self, group_id: str) -> bool:
         is_included = not self.include or any(pattern.fullmatch(group_id) for pattern in self.include)
         return is_included and not any(pattern.fullmatch(group_id) for pattern in self.ignore)
+
+    def relevant(self, denials: Iterable[Denial]) -> tuple[Denial, ...]:
+        """Return the denials without those of the groups that the filter does not accept."""
+        return tuple(denial for denial in denials if denial.resource != "group" or self.accepts(denial.name))
 
 
 ALL_GROUPS = GroupFilter()
