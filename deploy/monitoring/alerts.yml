@@ -70,7 +70,10 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The group {{ $labels.group }} is over 1,000 records behind. If `board groups` shows progress, add workers."
+          summary: >-
+            The group {{ $labels.group }} is over 1,000 records behind
+            {{- range printf "topk(1, board_consumer_lag{group=%q})" $labels.group | query }},
+            most of all in {{ .Labels.topic }}-{{ .Labels.partition }}{{ end }}. If `board groups` shows progress, add workers.
       - alert: BoardDeadLetters
         # `increase` misses what a counter had at its first scrape. The second part covers that.
         expr: increase(board_dead_letters_total[1h]) > 0 or (board_dead_letters_total > 0 unless board_dead_letters_total offset 1h)
@@ -117,19 +120,25 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Partitions have no leader. Start the brokers that are down."
+          summary: >-
+            Partitions have no leader. Start the brokers that are down.
+            `tinykraft topics --describe --unavailable-partitions` names the partitions.
       - alert: BrokerPartitionsBelowMinIsr
         expr: kafka_server_replicamanager_underminisrpartitioncount > 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Partitions of {{ $labels.instance }} refuse writes with acks=all. Start the brokers that are down."
+          summary: >-
+            Partitions of {{ $labels.instance }} refuse writes with acks=all. Start the brokers that are down.
+            `tinykraft topics --describe --under-min-isr-partitions` names the partitions.
       - alert: BrokerPartitionsUnderReplicated
         expr: kafka_server_replicamanager_underreplicatedpartitions > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Partitions of {{ $labels.instance }} lack a replica. Look for a broker that is down or slow."
+          summary: >-
+            Partitions of {{ $labels.instance }} lack a replica. Look for a broker that is down or slow.
+            `tinykraft topics --describe --under-replicated-partitions` names the partitions.
       - alert: BrokerUncleanElection
         expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[1h]) > 0
         labels: { severity: critical }

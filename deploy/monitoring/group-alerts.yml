@@ -16,13 +16,25 @@ groups:
         labels: { severity: critical }
         annotations:
           # The cause is no label, because each change of a label ends the alert and starts another.
-          # The query finds the status that was most frequent while the group was in trouble.
+          # The queries find the status and the partition that were most frequent while the group was in trouble.
           summary: >-
             {{- $group := printf "{cluster_id=%q, group=%q}" $labels.cluster_id $labels.group -}}
             {{- $troubles := printf "tinykraft_group_status_info%s and ignoring (status, cause, description) tinykraft_group_in_trouble%s == 1" $group $group -}}
             The consumer group {{ $labels.group }} is in trouble.
             {{- range printf "topk(1, count_over_time((%s)[2m:5s]))" $troubles | query }} {{ .Labels.description }}.{{ end }}
+            {{- range printf "topk(1, count_over_time(tinykraft_group_trouble_info%s[2m]))" $group | query }}
+            Partition: {{ .Labels.topic }}-{{ .Labels.partition }}.{{ end }}
           description: "The monitor's page /groups names the partition and the record, in this group's `progress.summary`."
+      - alert: ConsumerGroupUnseen
+        # Neither cause is trouble, but with each a consumer may have died unseen.
+        expr: >-
+          max by (cluster_id, group) (
+            tinykraft_group_status_info{cause="offsets_unseen"} or tinykraft_group_status_info{status="unknown", cause="unsubscribed"}
+          )
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The consumer group {{ $labels.group }} may have lost a consumer. The monitor's page /groups says why."
       - alert: ConsumerGroupsUnknown
         expr: tinykraft_cluster_up == 0
         for: 2m
@@ -41,6 +53,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has no series for {{ $value }} groups. Choose fewer with --include or --ignore."
+      - alert: ConsumerGroupsDenied
+        expr: tinykraft_groups_denied > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} may not describe {{ $value }} groups. Grant Describe on them, or use --ignore."
       - alert: ConsumerGroupsAbsent
         expr: tinykraft_groups_complete == 1 unless on (job, instance) tinykraft_group_in_trouble
         for: 15m

@@ -14,6 +14,21 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="BoardServiceMissing", service="search"}', value: 1 }]
 
+  - name: the alert of a lagging group names its worst partition
+    interval: 1m
+    input_series:
+      - { series: 'board_consumer_lag{group="search", topic="article-topic", partition="0"}', values: 300x30 }
+      - { series: 'board_consumer_lag{group="search", topic="article-topic", partition="1"}', values: 900x30 }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: BoardConsumerLagging
+        exp_alerts:
+          - exp_labels: { group: search, severity: warning }
+            exp_annotations:
+              summary: >-
+                The group search is over 1,000 records behind, most of all in article-topic-1.
+                If `board groups` shows progress, add workers.
+
   - name: one broker has every fault, one is well, and one is down
     interval: 1m
     input_series:

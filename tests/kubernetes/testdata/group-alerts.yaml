@@ -17,6 +17,8 @@ tests:
           tinykraft_group_status_info{cluster_id="c", group="billing", status="stuck", cause="crash_loop",
           description="Stuck: crash loop"}
         values: _x24 1x14 stale _x6 1x13 stale
+      - series: 'tinykraft_group_trouble_info{cluster_id="c", group="billing", topic="orders", partition="2"}'
+        values: _x10 1x3 stale 1x8 stale
     alert_rule_test:
       - { eval_time: 7m, alertname: ConsumerGroupInTrouble }
       - eval_time: 10m
@@ -24,7 +26,7 @@ tests:
         exp_alerts:
           - exp_labels: &billing { cluster_id: c, group: billing, severity: critical }
             exp_annotations:
-              summary: "The consumer group billing is in trouble. Stuck: blocked at a record."
+              summary: "The consumer group billing is in trouble. Stuck: blocked at a record. Partition: orders-2."
               description: &description "The monitor's page /groups names the partition and the record, in this group's `progress.summary`."
       - eval_time: 16m
         alertname: ConsumerGroupInTrouble
@@ -59,6 +61,21 @@ tests:
         eval_time: 23h
         exp_samples: [{ labels: '{group="died"}', value: 1 }]
       - { expr: 'ALERTS{alertname="ConsumerGroupInTrouble"}', eval_time: 25h, exp_samples: [] }
+
+  - name: a group that may have lost a consumer unseen gives a warning, unlike one that was seen to leave a topic
+    interval: 1m
+    input_series:
+      - { series: 'tinykraft_group_status_info{group="busy", status="unknown", cause="unsubscribed"}', values: 1x20 }
+      - { series: 'tinykraft_group_status_info{group="hidden", status="no_members", cause="offsets_unseen"}', values: 1x20 }
+      - { series: 'tinykraft_group_status_info{group="left", status="no_members", cause="unsubscribed"}', values: 1x20 }
+      - { series: tinykraft_groups_denied, values: 2x20 }
+    promql_expr_test:
+      - expr: count by (alertname, group) (ALERTS{alertname=~"ConsumerGroupUnseen|ConsumerGroupsDenied", alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="ConsumerGroupUnseen", group="busy"}', value: 1 }
+          - { labels: '{alertname="ConsumerGroupUnseen", group="hidden"}', value: 1 }
+          - { labels: '{alertname="ConsumerGroupsDenied"}', value: 1 }
 
   - name: two monitors give one alert, another cluster's group of that name gives none, and the name stays text
     interval: 30s
