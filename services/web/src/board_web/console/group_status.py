@@ -37,7 +37,7 @@ def poll_of(snapshot: Snapshot) -> Poll:
         [WatchedGroup(group, assess(group, samples)) for name, group in groups.items() if accepts(name)],
         is_complete=cluster.groups_complete,
         error=_error_of(snapshot),
-        denied=cluster.denied,
+        denied=settings.CONSOLE_GROUPS.relevant(cluster.denied),
         failures=cluster.failures,
         cluster_id=cluster.cluster_id,
         filtered_out=tuple(name for name in groups if not accepts(name)),
@@ -55,4 +55,4 @@ def _error_of(snapshot: Snapshot) -> str:
 def in_topic(group: Group, topic: str) -> Group:
     """Return the group as if it read only this topic, so that `assess` judges that part."""
     positions = tuple(position for position in group.positions if position.topic == topic)
-    return replace(group, positions=positions, missing_topics=())
+    return replace(group, positions=positions, missing_topics=(), blind_spot=None)
