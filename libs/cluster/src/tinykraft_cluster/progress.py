@@ -93,7 +93,7 @@ class Progress:
         troubled = [verdict for verdict in self.partitions if verdict.is_in_trouble]
         # Among equals the largest lag counts, unless the cause is about one of them.
         worst = max(troubled, key=lambda row: (row.position == self.cause_at, row.rank, row.position.lag or 0), default=None)
-        return worst and worst.position
+        return None if worst is None else worst.position
 
     @property
     def rank(self) -> int:
