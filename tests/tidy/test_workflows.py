@@ -65,3 +65,9 @@ def test_dependabot_leaves_out_only_the_packages_with_two_pins() -> None:
     (pip,) = (update for update in load("dependabot.yml")["updates"] if update["package-ecosystem"] == "pip")
     pins = Counter(re.findall(r"^([\w.-]+)==", (ROOT / "constraints.txt").read_text("utf-8"), re.MULTILINE))
     assert {entry["dependency-name"] for entry in pip["ignore"]} == {name for name, count in pins.items() if count > 1}
+
+
+def test_release_builds_every_distribution_that_users_install() -> None:
+    scripts = " ".join(step.get("run", "") for step in load("workflows/release.yml")["jobs"]["release"]["steps"])
+    projects = scripts.partition("for project in ")[2].partition(";")[0].split()
+    assert {".", "broker", "libs/celery", "libs/cluster", "libs/servicekit"} <= set(projects)
