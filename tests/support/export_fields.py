@@ -5,7 +5,8 @@ from typing import Any
 from board_web.personal.export_schema import ExportOutput
 from rest_framework import serializers
 
-JSON_TYPES = {serializers.BooleanField: bool, serializers.IntegerField: int}  # All other simple fields are strings.
+# All other simple fields are strings.
+JSON_TYPES = {serializers.BooleanField: bool, serializers.IntegerField: int, serializers.DictField: dict}
 
 
 def assert_described(export: dict[str, Any]) -> None:

@@ -23,10 +23,11 @@ from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import admission
+from board_web.accounts.models import User
 from board_web.console import access
-from board_web.learn import control, state, timeline
+from board_web.learn import control, progress, sessions, state
 from board_web.learn.control import Run
-from board_web.learn.predictions import Predictions
+from board_web.learn.models import Result
 from board_web.learn.state import Gate
 from board_web.ui.responses import see_other
 from board_web.ui.signed_in import user_of
@@ -39,27 +40,27 @@ RUN = "#run"  # The anchor of the section that shows the run.
 @access.about_kafka
 @require_safe
 def show_lessons(request: HttpRequest) -> HttpResponse:
-    predictions = _predictions(request)
-    rows = [(lesson, DRILLS[lesson.drill], predictions.result(lesson.drill)) for lesson in LESSONS]
-    done = sum(result is not None and result.outcome is not None for _lesson, _drill, result in rows)
+    results = _graded_results(request)
+    rows = [(lesson, DRILLS[lesson.drill], results.get(lesson.drill)) for lesson in LESSONS]
+    done = sum(result is not None for _lesson, _drill, result in rows)
     return render(request, "learn/lessons.html", {"rows": rows, "done": done})
 
 
 @access.about_kafka
 @require_safe
 def show_drills(request: HttpRequest) -> HttpResponse:
-    predictions = _predictions(request)
-    return render(request, "learn/drills.html", {"rows": [(drill, predictions.result(name)) for name, drill in DRILLS.items()]})
+    results = _graded_results(request)
+    return render(request, "learn/drills.html", {"rows": [(drill, results.get(name)) for name, drill in DRILLS.items()]})
 
 
-def _predictions(request: HttpRequest) -> Predictions:
-    """Return the visitor's predictions, updated with the outcome of their latest run."""
-    predictions = Predictions(request.session)
+def _graded_results(request: HttpRequest) -> dict[str, Result]:
+    """Return the visitor's results, including that of a run which has only just ended."""
+    sessions.move_to_account(request, user_of(request))
     try:
-        predictions.learn_from(control.latest())
+        progress.record_end(control.latest())
     except Unavailable as error:
         log.warning("the supervisor does not answer: %s", error)
-    return predictions
+    return progress.graded_results(user_of(request))
 
 
 @access.about_kafka
@@ -84,46 +85,44 @@ def drill(request: HttpRequest, name: str) -> HttpResponse:
 
 def _page(request: HttpRequest, this_drill: Drill, context: dict[str, Any]) -> HttpResponse:
     """Show a drill's page. A POST stores the visitor's predicted answer, and starts the drill if this visitor may."""
+    user = user_of(request)
+    sessions.move_to_account(request, user)
     if request.method != "POST":
         return _show(request, this_drill, context)
     answer = request.POST.get("answer", "")
     if answer not in map(str, range(len(this_drill.answers))):
         return _show(request, this_drill, context, _("Choose an answer first."))
-    drill_state, predictions = state.find(request, this_drill.name), Predictions(request.session)
+    drill_state = state.find(request, this_drill.name)
     # Save the last run's outcome first: its page may have been closed early, and the next run replaces its report.
-    predictions.learn_from(drill_state.run)
-    predictions.choose(this_drill.name, int(answer))
+    progress.record_end(drill_state.run)
+    progress.choose(request, this_drill.name, int(answer))
     # If this visitor cannot start the drill from the page, its run section explains what they can do instead.
     if drill_state.gate == Gate.SHELL or not access.may_start_drills(request):
         return see_other(request.path + RUN)
-    user = user_of(request)
     if user is None:
         return see_other(reverse("pages:sign-up" if admission.is_offered() else "pages:log-in", query={"next": request.path}))
-    if problem := _start(request, this_drill, int(answer), user.name):
+    if problem := _start(request, this_drill, int(answer), user):
         return _show(request, this_drill, context, problem)
     return see_other(request.path + RUN)
 
 
-def _start(request: HttpRequest, this_drill: Drill, answer: int, user_name: str) -> str:
+def _start(request: HttpRequest, this_drill: Drill, answer: int, user: User) -> str:
     """Start the drill for this user. Return an error message, or an empty string."""
     replicas = 1 if this_drill.single is not None and request.POST.get("replicas") == "1" else REPLICAS
     run: Run | None
     try:
-        run = control.start(this_drill.name, replicas, user_name)
+        run = control.start(this_drill.name, replicas, user.name)
     except control.NotPossible as error:
         return _("This board cannot run the drill: %(reason)s") % {"reason": error}
     except (control.Busy, Unavailable) as error:
         # The drill may have started anyway, if the response was late or the button was pressed twice.
-        run = _running(this_drill, user_name)
+        run = _running(this_drill, user.name)
         if run is None and isinstance(error, Unavailable):
             log.warning("the drill %s was not started: %s", this_drill.name, error)
             return _("The drill could not be started. Please try again in a moment.")
-    predictions = Predictions(request.session)
-    last_result = predictions.latest(this_drill.name)
     # Record the prediction, unless the run is somebody else's (None here) or already has an earlier prediction.
-    if run is not None and (last_result is None or last_result.run != run.id):
-        log.info("account %s started the drill %s (%s)", request.user.pk, this_drill.name, run.id)
-        predictions.began(run, answer)
+    if run is not None and progress.record_start(user, run, answer):
+        log.info("account %s started the drill %s (%s)", user.id, this_drill.name, run.id)
     return ""
 
 
@@ -156,17 +155,16 @@ def _broker_addresses(drill_state: state.State) -> tools.Place:
 
 
 def _show(request: HttpRequest, this_drill: Drill, context: dict[str, Any], problem: str = "") -> HttpResponse:
-    drill_state, predictions = state.find(request, this_drill.name), Predictions(request.session)
-    predictions.learn_from(drill_state.run)
-    result = predictions.latest(this_drill.name)  # Of this visitor's last run, with any number of replicas.
-    replicated_result = predictions.result(this_drill.name)
+    drill_state = state.find(request, this_drill.name)
+    progress.record_end(drill_state.run)
+    result = progress.last_result(user_of(request), this_drill.name)
     run = drill_state.run  # The supervisor's latest run, which may be of another drill or visitor.
     measured_index = result.outcome["answer"] if result is not None and result.outcome is not None else None
     topics = _topics(this_drill, run, drill_state.gate)
     snapshot = drill_state.snapshot  # The cluster's last polled state.
     shown_run = run if run is not None and (run.is_running or run.name == this_drill.name) else None
-    has_ordinary_result = replicated_result is not None and replicated_result.outcome is not None
-    choice = predictions.choice(this_drill.name)
+    has_ordinary_result = this_drill.name in progress.graded_results(user_of(request))
+    choice = progress.choice(request, this_drill.name)
     context |= {
         "drill": this_drill,
         "choice": choice,
@@ -179,9 +177,8 @@ def _show(request: HttpRequest, this_drill: Drill, context: dict[str, Any], prob
         "has_ordinary_result": has_ordinary_result,
         "measured": None if measured_index is None else this_drill.answers[measured_index],
         "promised": None if this_drill.claim is None else this_drill.answers[this_drill.claim],  # The expected answer.
-        "is_own": run is not None and result is not None and run.id == result.run,
+        "is_own": run is not None and result is not None and run.id == result.run_id,
         "run": shown_run,
-        "timelines": [] if shown_run is None else timeline.timelines(shown_run.steps, get_language() or "ko"),
         "run_drill": DRILLS.get(run.name) if run is not None else None,
         "source": source.function(this_drill),  # The drill's source code.
         "commands": tools.commands(this_drill, _broker_addresses(drill_state)),

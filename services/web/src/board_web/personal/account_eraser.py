@@ -26,6 +26,7 @@ from board_web.clients import writings
 from board_web.clients.http import Refused, ask
 from board_web.importing.claims import hand_over
 from board_web.importing.models import Author
+from board_web.learn.models import Choice, Result
 from board_web.personal import export_files
 from board_web.pictures.removing import remove_files_of
 
@@ -93,6 +94,9 @@ def _round(departure: Departure) -> Iterator[None]:
         # A running import may add more texts, and only this row says that they have to be removed too.
         with unit_of_work():
             Author.objects.filter(pk=author.pk, is_importing=False, due_at=None).delete()
+    with unit_of_work():  # A request in flight, or a deletion by release 1.4.0, may have left progress in the lessons.
+        Choice.objects.filter(user_id=departure.user_id).delete()
+        Result.objects.filter(user_id=departure.user_id).delete()
     remove_files_of(departure.user_id)
     export_files.remove_strays()  # Deletes the user's data export, whose row is gone.
     # The account's row is gone, so an unsaved stand-in signs the requests, with a token generation that is not revoked.

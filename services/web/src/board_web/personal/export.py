@@ -28,6 +28,7 @@ from board_web.clients import board, writings
 from board_web.clients.board import Json
 from board_web.clients.http import Refused, pages_of
 from board_web.importing.models import Author
+from board_web.learn.models import Choice, Result
 from board_web.mail.subscriptions import subscription_of
 from board_web.moderation.models import Block, Report
 from board_web.pictures.models import Picture
@@ -41,6 +42,7 @@ COMMENT = ("id", "article_id", "parent_id", *COMMENT_TEXTS, "created_at", "modif
 LIKE = ("article_id", "created_at")
 NOTIFICATION = ("kind", "created_at", "article_id", "comment_id", "actor_id", "action", "reason", "seen", "read")
 FOLLOW = ("article_id", "board_id", "following", "since")
+LESSON_RESULT = ("drill", "predicted", "replicas", "outcome", "problem", "steps")
 PIECE_BYTES = 1 << 16
 
 
@@ -93,6 +95,8 @@ def _pieces(user: User) -> Iterator[bytes]:
         "reports": _reports(user),
         "visits": _visits(user),
         "mail": _mail(user),
+        "lesson_choices": _lesson_choices(user),
+        "lesson_results": _lesson_results(user),
         **_of_notifications(user),
     }
     yield f'{{\n  "exported_at": "{format_time(now())}",\n  "account": {_json(_account(user), depth=1)}'.encode()
@@ -224,6 +228,17 @@ def _visits(user: User) -> Iterator[Json]:
 def _mail(user: User) -> Iterator[Json]:
     if (subscription := subscription_of(user)) is not None:
         yield {name: getattr(subscription, name) for name in ("frequency", "is_limited", "language", "is_confirmed")}
+
+
+def _lesson_choices(user: User) -> Iterator[Json]:
+    for choice in Choice.objects.filter(user=user).order_by("drill"):
+        yield {"drill": choice.drill, "answer": choice.answer}
+
+
+def _lesson_results(user: User) -> Iterator[Json]:
+    for result in Result.objects.filter(user=user).order_by("drill", "id").iterator():
+        began_at = None if result.began_at is None else format_time(result.began_at)
+        yield {name: getattr(result, name) for name in LESSON_RESULT} | {"began_at": began_at}
 
 
 def _of_notifications(user: User) -> dict[str, Iterable[Json]]:

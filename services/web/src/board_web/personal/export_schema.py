@@ -126,6 +126,21 @@ class ExportedSubscription(serializers.Serializer[Any]):
     is_confirmed = serializers.BooleanField()
 
 
+class ExportedLessonChoice(serializers.Serializer[Any]):
+    drill = serializers.CharField()
+    answer = serializers.IntegerField(help_text="The answer that was chosen last, counted from 0.")
+
+
+class ExportedLessonResult(serializers.Serializer[Any]):
+    drill = serializers.CharField()
+    began_at = TimeField(allow_null=True)
+    predicted = serializers.IntegerField(help_text="The answer that was chosen before the run, counted from 0.")
+    replicas = serializers.IntegerField()
+    outcome = serializers.DictField(allow_null=True, help_text="What was measured; null unless the run has finished.")
+    problem = serializers.CharField(help_text="Why the run failed; else empty.")
+    steps = serializers.ListField(child=serializers.DictField())
+
+
 class ExportedNotification(serializers.Serializer[Any]):
     kind = serializers.CharField()
     created_at = TimeField()
@@ -179,6 +194,8 @@ class ExportOutput(serializers.Serializer[Any]):
     reports = ExportedReport(many=True)
     visits = ExportedVisit(many=True)
     mail = ExportedSubscription(many=True)
+    lesson_choices = ExportedLessonChoice(many=True)
+    lesson_results = ExportedLessonResult(many=True)
     notifications = ExportedNotification(many=True, required=False, help_text=UNLESS_MISSING)
     mutes = ExportedMute(many=True, required=False, help_text=UNLESS_MISSING)
     follows = ExportedFollow(many=True, required=False, help_text=UNLESS_MISSING)

@@ -10,6 +10,7 @@ from django.utils.html import escape
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language
 
+from board_web.learn import timeline
 from board_web.pages.templatetags.board import as_called
 
 register = template.Library()
@@ -26,6 +27,11 @@ def told(text: Text) -> str:
 def step(found: dict[str, Any]) -> str:
     """Return the message of one step of a drill in the active language."""
     return str(found[get_language() or "ko"])
+
+
+@register.filter
+def as_timelines(steps: list[dict[str, Any]]) -> list[timeline.Timeline]:
+    return timeline.timelines(steps, get_language() or "ko")
 
 
 @register.filter
