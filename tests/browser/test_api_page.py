@@ -62,6 +62,82 @@ def test_a_member_gets_a_token_posts_and_follows_the_event(visitor: Callable[...
     expect(page.locator(".authorize.unlocked")).to_be_visible()
 
 
+def open_operation(page: Page, tag: str, name: str) -> Locator:
+    """Unfold an operation and its group, unless they are open."""
+    heading = page.locator(f'h3[data-tag="{tag}"]')
+    if heading.get_attribute("data-is-open") == "false":
+        heading.get_by_role("button").click()
+    operation = page.locator(f"#operations-{tag.replace(' ', '_')}-{name}")
+    if "is-open" not in (operation.get_attribute("class") or ""):
+        operation.locator(".opblock-summary-control").click()
+    expect(operation.get_by_role("button", name="Execute")).to_be_visible()
+    return operation
+
+
+def get_token(member: Visitor, name: str) -> None:
+    member.page.locator("#token-name").fill(name)
+    member.page.get_by_label("비밀번호").fill(PASSWORD)
+    member.press("토큰 받기")  # "Get a token"
+    expect(member.page.locator("[data-outcome=granted]")).to_be_visible()
+
+
+def create(page: Page, operation: Locator) -> Any:
+    """Press Execute, and return the new thing once the page shows it."""
+    response = execute(page, operation, "POST")
+    assert response.status == 201, response.text()
+    expect(operation.locator(".live-responses-table")).to_contain_text(response.json()["id"])
+    return response.json()
+
+
+def test_created_ids_are_filled_in_everywhere_except_where_the_learner_has_typed(visitor: Callable[..., Visitor]) -> None:
+    other_name = visitor().join()
+    member = visitor()
+    name = member.join()
+    page = member.open("/api")
+    get_token(member, name)
+    # These are open before the post exists, and so show the examples' ids.
+    reading = open_operation(page, "Posts", "articles_retrieve").get_by_placeholder("article_id")
+    typed_path = open_operation(page, "Posts", "articles_destroy").get_by_placeholder("article_id")
+    typed_path.fill("77")
+    listing = open_operation(page, "Comments", "comments_list")
+    commenting = open_operation(page, "Comments", "comments_create")
+    body = commenting.get_by_label("Request body")
+    example_body = body.input_value()
+    body.fill(example_body.replace("A comment from the API.", "My own words."))
+    example_id = reading.input_value()
+
+    posting = open_operation(page, "Posts", "articles_create")
+    post_id = create(page, posting)["id"]
+    expect(reading).to_have_value(post_id)
+    comment = create(page, commenting)
+    assert (comment["article_id"], comment["content"]) == (post_id, "My own words.")
+    assert [item["id"] for item in execute(page, listing, "GET").json()["items"]] == [comment["id"]]
+    expect(open_operation(page, "Comments", "comments_destroy").get_by_placeholder("comment_id")).to_have_value(comment["id"])
+    expect(open_operation(page, "Comments", "comment_counts").get_by_placeholder("ids")).to_have_value(post_id)
+    following = open_operation(page, "Notifications", "follows_articles_update")
+    expect(following.get_by_placeholder("subject_id")).to_have_value(post_id)
+
+    # A second post replaces the first, but no typed id. "Reset" gives the example with the new one.
+    body.fill('{"article_id": "78", ')
+    post_id = create(page, posting)["id"]
+    expect(reading).to_have_value(post_id)
+    expect(typed_path).to_have_value("77")
+    expect(body).to_have_value('{"article_id": "78", ')
+    commenting.get_by_role("button", name="Reset").click()
+    expect(body).to_have_value(example_body.replace(example_id, post_id))
+    commenting.locator(".opblock-summary-control").click()
+    expect(body).to_be_hidden()
+    assert create(page, open_operation(page, "Comments", "comments_create"))["article_id"] == post_id
+
+    page.reload()
+    assert create(page, open_operation(page, "Comments", "comments_create"))["article_id"] == post_id
+    deletion = open_operation(page, "Posts", "articles_destroy").get_by_placeholder("article_id")
+    expect(deletion).to_have_value(post_id)
+    get_token(member, other_name)
+    expect(deletion).to_have_value("")
+    expect(body).not_to_have_value(re.compile(post_id))
+
+
 @pytest.fixture(scope="module")
 def document(board: EmbeddedBoard) -> Any:
     """The document once it is whole: on a busy machine, a service can be too late for one request."""

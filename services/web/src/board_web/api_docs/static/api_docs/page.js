@@ -1,18 +1,20 @@
 // Starts Swagger UI on /api, gets a token for it, and shows the event of a new post.
 //
-// The token is kept in sessionStorage as { token, name, expiresAt, user }, where `user` is who was logged in, if anybody.
+// The token is kept in sessionStorage as { token, name, expiresAt, user, ids }, where `user` is who was logged in, if anybody.
+// IdFields is from id_fields.js, which also describes `ids`.
 // API_TOKEN, keptToken, dropToken and logOuts are from token.js, which is part of every page's script.
 
 const TIMEOUT_MS = 20_000;
 const CREATED = 201;
 const UNAUTHORIZED = 401;
 const STRICT = "handling=strict";
-// The path parameter that takes the id which a POST to each of these paths returns.
-const ID_PARAMETERS = { "/v1/articles": "article_id", "/v1/comments": "comment_id" };
 
 const form = document.getElementById("token-form");
 let swagger;
 let expiryTimer;
+let idFields;
+let createdIds = {};
+let creator; // The name of the account whose token has created them.
 
 async function start() {
   const response = await fetch(document.getElementById("openapi").href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
@@ -45,11 +47,12 @@ async function start() {
       return request;
     },
     responseInterceptor(result) {
-      if (result.status === CREATED) fillInId(spec, ID_PARAMETERS[new URL(result.url).pathname], result.body?.id);
+      if (result.status === CREATED) noteCreated(result);
       if (result.status === UNAUTHORIZED && result.body?.code?.startsWith("token_")) forgetToken("expired");
       return result;
     },
   });
+  idFields = new IdFields(swagger, spec);
   for (const tag of ["Posts", "Comments"]) swagger.layoutActions.show(["operations-tag", tag], true);
   document.getElementById("api-steps").hidden = false;
   if (keptToken()) useToken(keptToken());
@@ -62,11 +65,17 @@ function showMissing(services) {
   notice.hidden = false;
 }
 
-function fillInId(spec, parameter, id) {
-  for (const [path, operations] of Object.entries(spec.paths)) {
-    if (!path.includes(`{${parameter}}`)) continue;
-    for (const method of Object.keys(operations)) swagger.specActions.changeParam([path, method], parameter, "path", id);
-  }
+// The ids are kept with the token, so that they survive a reload and never reach the tab's next user.
+function useIds(ids) {
+  createdIds = ids;
+  idFields.fillIn(ids);
+  const kept = keptToken();
+  if (kept) sessionStorage.setItem(API_TOKEN, JSON.stringify({ ...kept, ids }));
+}
+
+function noteCreated({ url, body }) {
+  const { pathname } = new URL(url);
+  if (body?.id !== undefined) useIds({ ...createdIds, [pathname]: String(body.id) });
 }
 
 // Removes the parts of Swagger UI that this page has itself, and adds the panel of a new post to its response.
@@ -104,8 +113,14 @@ function boardPlugin({ React }) {
     return logout(schemes);
   };
 
+  // The button "Reset" would otherwise bring back the id of somebody else's post.
+  const withOwnIds = (original) => (_state, ...pathMethod) => idFields.defaultBody(pathMethod) ?? original(...pathMethod);
+
   return {
-    statePlugins: { auth: { wrapActions: { logout: alsoDroppingToken } } },
+    statePlugins: {
+      auth: { wrapActions: { logout: alsoDroppingToken } },
+      oas3: { wrapSelectors: { selectDefaultRequestBodyValue: withOwnIds } },
+    },
     components: { BaseLayout: Layout, CopyToClipboardBtn: () => null },
     wrapComponents: { liveResponse: withNewPost, TextArea: withLabel, SyntaxHighlighter: focusable },
   };
@@ -150,7 +165,10 @@ async function getToken() {
   }
 }
 
-function useToken({ token, name, expiresAt }) {
+function useToken({ token, name, expiresAt, ids = {} }) {
+  const isOtherAccount = creator !== undefined && creator !== name;
+  creator = name;
+  useIds(isOtherAccount ? {} : { ...createdIds, ...ids });
   swagger.preauthorizeApiKey("token", token);
   swagger.layoutActions.show(["operations", "Posts", "articles_create"], true);
   form.elements.name.value = name;
@@ -166,7 +184,10 @@ function forgetToken(outcome) {
 }
 
 document.getElementById("forget-token").addEventListener("click", () => forgetToken("forgotten"));
-logOuts.addEventListener("message", () => forgetToken("forgotten"));
+logOuts.addEventListener("message", () => {
+  forgetToken("forgotten");
+  if (idFields) useIds({});
+});
 // After a log-out, "back" can restore this page with the token still in its memory.
 addEventListener("pageshow", () => keptToken() || forgetToken("forgotten"));
 
