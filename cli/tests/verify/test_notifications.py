@@ -70,6 +70,23 @@ def test_follow_and_notice_notifications_are_allowed_once_per_text() -> None:
     assert "expected 1, found 2" in compared(rows) and "is a post for that user" in compared(rows)
 
 
+def test_a_new_kind_is_checked_only_for_its_title_and_excerpt() -> None:
+    rows = right()
+    rows["2"] += [row("thanks", "20", actor_id, "@user3 보세요") for actor_id in "13"]
+    rows["3"].append(row("welcome", "", None, "") | {"article_id": None, "title": ""})
+    assert compared(rows) == ""
+    rows["3"].append(row("thanks", "22", "1", "광고"))  # Staff have hidden this comment.
+    assert "excerpt: expected '', found '광고'" in compared(rows)
+
+
+def test_only_a_new_kind_from_the_writer_of_a_text_replaces_its_notification() -> None:
+    rows = right()
+    rows["1"] = [row("quote", "20", "2", "@user3 보세요")]
+    assert compared(rows) == ""
+    rows["1"] = [row("thanks", "20", "3", "@user3 보세요")]
+    assert "expected 1, found 0" in compared(rows)
+
+
 def test_a_mention_stays_with_a_renamed_member_and_is_not_required_for_the_next_holder_of_the_name() -> None:
     differences, logged = Differences(), causes()
     for user, name in (("3", "Other"), ("4", "User3")):

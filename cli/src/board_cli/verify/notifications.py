@@ -5,6 +5,7 @@ accounts, and a text's `beginning` is its title or first words, or None once it 
 Some notifications are allowed but not required: for `@name` in code or with a Korean suffix attached, which the service may take
 for a mention; for decisions and comments that a purge has erased from the log; and for follows and staff notices, which have no
 events. These too must be the only one for their cause, and have the right text.
+Of a kind that is not in KINDS, only the title and the excerpt are checked, so a new kind needs no change here.
 """
 
 import re
@@ -17,6 +18,7 @@ from board_cli.verify import excerpts
 from board_cli.verify.causes import Causes, Key, Text, fold, hash_name, is_imported
 from board_cli.verify.compare import Differences
 
+KINDS = ("comment", "reply", "mention", "thread", "post", "notice", "decision")  # Those whose causes are known here.
 RETENTION = timedelta(days=89)  # One day less than the service keeps notifications.
 MENTIONS_MAX = 10  # The mentions in a text with more `@` than this are not required.
 _NAME_MAX = 20
@@ -38,16 +40,24 @@ def compare_notifications(
     counts_by_person: dict[str, Counter[Cause]] = {}
     # `@John Smith` may have notified a member who has another name by now. It then requires no notification for John.
     sent_to_renamed: set[Cause] = set()
+    # A member gets one notification for a text, so another kind from its writer may take the place of the required one.
+    replaced: set[tuple[str, Cause]] = set()
     for person in people:
         counts_by_person[person] = Counter()
         for item in notifications_of(person):
+            _compare_texts(causes, person, item, differences)
+            if item["kind"] not in KINDS:
+                if item["actor_id"] == _writer(causes, _text_key(item)):
+                    replaced.add((person, _text_key(item)))
+                continue
             counts_by_person[person][_cause(item)] += 1
-            _compare_item(causes, person, item, differences)
+            _compare_reason(causes, person, item, differences)
             if person in causes.renamed and item["kind"] in ("mention", "reply"):
                 sent_to_renamed.add(_cause(item))
     required_counts: defaultdict[str, Counter[Cause]] = defaultdict(Counter)
     for person, cause in (*_required_by_texts(causes, sent_to_renamed), *_required_by_decisions(causes)):
-        required_counts[person][cause] += 1
+        if (person, cause) not in replaced:
+            required_counts[person][cause] += 1
     for person, actual_counts in counts_by_person.items():
         for cause in sorted(actual_counts.keys() | required_counts[person].keys()):
             count = required_counts[person][cause] or 1  # A notification that is not required may still exist once.
@@ -57,8 +67,12 @@ def compare_notifications(
 def _cause(item: Json) -> Cause:
     if item["kind"] == "notice":
         return "notice", item["article_id"]
-    kind, text_id = ("comment", item["comment_id"]) if item["comment_id"] else ("article", item["article_id"] or "")
+    kind, text_id = _text_key(item)
     return ("decision", item["action"], text_id, item["created_at"]) if item["kind"] == "decision" else (kind, text_id)
+
+
+def _text_key(item: Json) -> Key:
+    return ("comment", item["comment_id"]) if item["comment_id"] else ("article", item["article_id"] or "")
 
 
 def _is_shown(causes: Causes, text: Text | None) -> bool:
@@ -110,11 +124,11 @@ def _required_by_decisions(causes: Causes) -> Iterator[tuple[str, Cause]]:
             yield writer_id, ("decision", decision["action"], text_id, decision["created_at"])
 
 
-def _compare_item(causes: Causes, person: str, item: Json, differences: Differences) -> None:
-    """Check one notification's title and excerpt, and that this user may have received it."""
+def _compare_texts(causes: Causes, person: str, item: Json, differences: Differences) -> None:
+    """Check one notification's title and excerpt."""
     name = f"notification {item['id']} of user {person}"
     article = causes.texts.get(("article", item["article_id"]))
-    text = causes.texts.get(("comment", item["comment_id"])) if item["comment_id"] else article
+    text = causes.texts.get(_text_key(item))
     title = article.beginning if article is not None and article.writer_id not in causes.left else None
     # The service leaves out the title of a post whose writer the member has blocked. Blocks are private, and not in the log.
     is_blocked = item.get("article_blocked")
@@ -126,8 +140,14 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
     beginning = text.beginning if text is not None and item["comment_id"] and _is_shown(causes, text) else None
     if not (beginning and item["excerpt"] is not None and excerpts.agrees(item["excerpt"], beginning, is_whole=False)):
         differences.expect(f"{name}, excerpt", beginning or "", item["excerpt"])
+
+
+def _compare_reason(causes: Causes, person: str, item: Json, differences: Differences) -> None:
+    """Check that this user may have received the notification."""
+    name = f"notification {item['id']} of user {person}"
+    text = causes.texts.get(_text_key(item))
     if item["kind"] == "notice":
-        differences.expect(f"{name}, its post can be read", True, article is not None and article.beginning is not None)
+        differences.expect(f"{name}, its post can be read", True, text is not None and text.beginning is not None)
         return
     if item["kind"] == "decision":  # It must go to the text's writer. If the log does not name the writer, any user passes.
         differences.expect(f"{name}, the writer of its text", (text and text.writer_id) or person, person)
