@@ -68,6 +68,21 @@ def test_mail_is_sent_once_and_only_to_a_confirmed_address(club: Club, guest: Vi
     assert not Subscription.objects.exists() and not MailItem.objects.exists()
 
 
+@pytest.mark.parametrize("is_comment", [True, False], ids=["comment", "post"])
+def test_an_unknown_kind_is_mailed_by_its_name_and_without_a_text(
+    club: Club, monkeypatch: pytest.MonkeyPatch, is_comment: bool
+) -> None:
+    def selection(user: User, causes: list[str]) -> Any:
+        found = club.selection(user, causes)
+        return found | {"items": [item | {"kind": "thanks"} for item in found["items"]]}
+
+    club.subscribe()
+    monkeypatch.setattr(service, "selection", selection)
+    club.write("1", "not what the actor wrote", is_comment=is_comment)
+    (text,) = club.new_mail()
+    assert text.startswith("thanks: Hike") and "not what the actor wrote" not in text
+
+
 def test_one_click_unsubscribes_also_on_a_site_for_members(club: Club, reading: Reading) -> None:
     reading.set(site="members")
     club.subscribe()

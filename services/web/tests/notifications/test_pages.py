@@ -27,6 +27,20 @@ def test_page_is_503_with_an_explanation_and_requires_login(join: Join, guest: V
     assert guest.get(path).location.startswith("/login?next=")
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize(
+    ("kind", "headline", "is_of_staff"), [("decision", "Staff: ", True), ("thanks", "thanks", False), ("100%", "100%", False)]
+)
+def test_only_a_decision_is_shown_as_one(
+    join: Join, monkeypatch: pytest.MonkeyPatch, kind: str, headline: str, is_of_staff: bool
+) -> None:
+    item = {"id": "1", "kind": kind, "count": 1, "action": "hide", "article_id": "5", "comment_id": None, "actor_id": None}
+    item |= {"created_at": "2026-03-01T09:00:00.000Z", "seen": True, "read": True}
+    monkeypatch.setattr(service, "entries", lambda user, **_: {"items": [item], "unseen": 0})
+    html = join("minji", language="en").get("/notifications").html
+    assert f"<b>{headline}" in html and ("symbol icon-shield" in html) == is_of_staff
+
+
 def test_a_block_takes_effect_at_once_and_the_service_is_told_later(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     minji, jun, _ = join("minji"), join("jun"), join("olga")
     for name, blocked in (("jun", "1"), ("olga", "1"), ("olga", "0")):

@@ -18,9 +18,9 @@ from board_web.mail import mail_status, smtp, subscriptions
 from board_web.mail.models import Frequency, MailItem, SentMail, Subscription
 from board_web.mail.notification_mail import AGE_MAX, begin_batch
 from board_web.notifications import service
+from board_web.notifications.kinds import kind_named
 
 INTERVAL_SECONDS = 2.0
-LIMITED_KINDS = ("notice", "comment", "reply", "mention")  # A "comment" is a reply to the member's own post.
 
 
 class MailCollector(LeaderPeriodic):
@@ -66,7 +66,7 @@ def _store(notifications: list[Json]) -> None:
     items = []
     for notification in notifications:
         subscription, at = subscribers.get(int(notification["user_id"])), datetime.fromisoformat(notification["created_at"])
-        if subscription is None or (subscription.is_limited and notification.get("kind") not in LIMITED_KINDS):
+        if subscription is None or (subscription.is_limited and not kind_named(notification.get("kind", "")).is_in_limited_mail):
             continue
         if subscription.is_active and at >= max(subscription.since, now() - AGE_MAX):
             due_at = subscriptions.next_mail_at(subscription.frequency)

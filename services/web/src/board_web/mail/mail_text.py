@@ -25,6 +25,7 @@ from board_web.mail import mailer
 from board_web.mail.mail_html import Entry, Link, PollSummary, Section, formatted
 from board_web.mail.models import Frequency, MailItem, Subscription
 from board_web.markup import direction, markdown
+from board_web.notifications.kinds import kind_named
 from board_web.notifications.wording import address_of, headline
 from board_web.site.current import current
 
@@ -111,7 +112,8 @@ def _poll_summary(poll: Poll, *, is_locked: bool) -> PollSummary:
 
 
 def _is_whole_post(item: Notification) -> bool:
-    return item["kind"] != "decision" and bool(item["title"]) and not item["comment_id"]
+    has_text = item["kind"] != "decision" and kind_named(item["kind"]).mail_has_text
+    return has_text and bool(item["title"]) and not item["comment_id"]
 
 
 def _post_key(article: Article) -> str:
@@ -154,7 +156,7 @@ def _with_text(item: Notification, article: Article | None, comment: Comment | N
         return item | {"title": "", "excerpt": ""}
     # A notification has no title if the reader has blocked the post's author, or that account is deleted. Keep it blank.
     title = article["title"] if item["title"] and not article.get("is_emptied") else ""
-    if comment is not None:
+    if comment is not None and kind_named(item["kind"]).mail_has_text:
         text = comment["content"]
     elif _is_whole_post(item):
         text = article["content"]

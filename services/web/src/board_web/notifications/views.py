@@ -17,6 +17,7 @@ from board_web.accounts.models import User
 from board_web.clients.http import Refused
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.notifications import blocks, service
+from board_web.notifications.kinds import kind_named
 from board_web.notifications.wording import address_of, headline
 from board_web.ui import people
 from board_web.ui.responses import see_other
@@ -63,6 +64,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
         {
             **item,
             "what": headline(item),
+            "is_moderation": kind_named(item["kind"]).is_moderation,
             "address": address_of(item, item["comment_id"]),
             "actor": {"writer_id": item["actor_id"]},  # The user who caused it, in the form that `people.add_names` expects.
         }
