@@ -7,7 +7,7 @@ from board_rules.reading import lag
 from servicekit.rest.problems import Unavailable
 
 from notification.freshness import freshness
-from notification.models import OF_STAFF, Kind
+from notification.models import INDEPENDENT_KINDS
 
 Item = dict[str, Any]
 
@@ -91,5 +91,5 @@ def _update_excerpts(items: list[Item], comments: lag.States) -> None:
 
 def _mark_as_gone(item: Item) -> None:
     """Set `is_gone` if the item leaves its list together with its text. Mutes, follows, decisions and reports stay."""
-    if "kind" in item and item["kind"] not in (Kind.DECISION, *OF_STAFF):
+    if "kind" in item and item["kind"] not in INDEPENDENT_KINDS:
         item["is_gone"] = True

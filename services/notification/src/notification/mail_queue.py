@@ -9,7 +9,7 @@ from django.db.models import F, Q
 from servicekit.db.sqlite_lock import write_lock
 
 from notification import fan_out, locking
-from notification.models import ARTICLE, Kind, Notification, Priority, Staff, key_of
+from notification.models import ARTICLE, INDEPENDENT_KINDS, Notification, Priority, Staff, key_of
 
 
 def next_batch(size: int) -> tuple[list[Notification], bool]:
@@ -22,7 +22,7 @@ def next_batch(size: int) -> tuple[list[Notification], bool]:
     )
     staff = set(Staff.objects.values_list("id", flat=True)) if found else set()
     # Staff may read every board, and a moderation decision reveals nothing of the post, so those need no check.
-    to_check = [row for row in found if row.post and row.kind != Kind.DECISION and row.recipient_id not in staff]
+    to_check = [row for row in found if row.post and row.kind not in INDEPENDENT_KINDS and row.recipient_id not in staff]
     readable = fan_out.readable_by_members({row.post for row in to_check}) if to_check else set()
     closed = [row for row in to_check if row.post not in readable]
     for post, version in {(row.post, row.version) for row in closed}:

@@ -155,6 +155,8 @@ class Kind(models.TextChoices):
 
 # The kinds that only staff receive. They concern no post.
 OF_STAFF = (Kind.REPORT, Kind.APPLICANT)
+# These kinds reveal nothing of a post's content, so they are shown even if the post is deleted or private.
+INDEPENDENT_KINDS = (Kind.DECISION, *OF_STAFF)
 
 
 class Priority(models.IntegerChoices):

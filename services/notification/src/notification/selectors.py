@@ -18,13 +18,24 @@ from servicekit.db import plain_sql
 from servicekit.db.long_lists import long_list
 from servicekit.rest.problems import NotFound
 
-from notification.models import ARTICLE, OF_STAFF, Block, Broadcast, Follow, Kind, Mute, Notification, Staff, Text, key_of
+from notification.models import (
+    ARTICLE,
+    INDEPENDENT_KINDS,
+    OF_STAFF,
+    Block,
+    Broadcast,
+    Follow,
+    Kind,
+    Mute,
+    Notification,
+    Staff,
+    Text,
+    key_of,
+)
 
 POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"  # The cursor `Entry.position`: is read, time in ms, id of the newest notification.
 EVERYTHING = Q()
-# These kinds reveal nothing of a post's content, so they are shown even if the post is deleted or private.
-_INDEPENDENT_KINDS = (Kind.DECISION, *OF_STAFF)
-_INDEPENDENT_OF_POST = Q(kind__in=_INDEPENDENT_KINDS)
+_INDEPENDENT_OF_POST = Q(kind__in=INDEPENDENT_KINDS)
 # Every change of a badge runs these two queries, which the ORM would take ten times as long to build. The second repeats the
 # conditions of `shown`, and a test holds the two together.
 _WITH_BACKLOG = """SELECT id FROM member WHERE id IN ({})
@@ -33,7 +44,7 @@ _WITH_BACKLOG = """SELECT id FROM member WHERE id IN ({})
 _UNREAD_TOTALS = """
     SELECT recipient_id, kind, (SELECT article_id FROM "text" WHERE "key" = n.article_id),
         recipient_id IN (SELECT id FROM staff), COUNT(*) FILTER (WHERE NOT is_seen)
-    FROM (SELECT *, kind IN (%s, %s, %s) AS is_independent FROM notification WHERE {}) n
+    FROM (SELECT *, kind IN ({kinds}) AS is_independent FROM notification WHERE {condition}) n
     WHERE NOT is_read AND NOT is_withdrawn AND NOT is_muted
         AND (is_independent OR (SELECT is_shown FROM "text" WHERE "key" = n.text_id))
         AND NOT EXISTS (SELECT 1 FROM block WHERE member_id = recipient_id AND blocked_id = actor_id)
@@ -107,14 +118,15 @@ def unread_totals(member_ids: list[int]) -> list[tuple[int, int | None, int]]:
 
 def _totals_where(condition: str, *values: int) -> list[tuple[int, int | None, int]]:
     scope = lease.scope(MEMBERS)
-    groups = plain_sql.rows(_UNREAD_TOTALS.format(condition), *map(str, _INDEPENDENT_KINDS), *values)
-    readable_ids = scope.readable(article_id for _, kind, article_id, _, _ in groups if kind not in _INDEPENDENT_KINDS)
+    query = _UNREAD_TOTALS.format(kinds=plain_sql.places(INDEPENDENT_KINDS), condition=condition)
+    groups = plain_sql.rows(query, *map(str, INDEPENDENT_KINDS), *values)
+    readable_ids = scope.readable(article_id for _, kind, article_id, _, _ in groups if kind not in INDEPENDENT_KINDS)
     totals = []
     for member_id, kind, article_id, is_staff, unseen in groups:
-        is_always_shown = is_staff or kind == Kind.DECISION
+        is_always_shown = is_staff or (kind in INDEPENDENT_KINDS and kind not in OF_STAFF)
         is_readable_by_members = kind not in OF_STAFF and article_id in readable_ids
         if is_always_shown or is_readable_by_members:
-            post_id = None if kind in _INDEPENDENT_KINDS else article_id
+            post_id = None if kind in INDEPENDENT_KINDS else article_id
             totals.append((member_id, post_id, unseen))
     return totals
 
