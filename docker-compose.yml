@@ -303,6 +303,9 @@ services:
       # The mail server's address has a password, so no other service gets it.
       BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
       BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
+      # The pages start drills through the container `drills`. It writes the token only while drills are on.
+      BOARD_CONTROL_URL: http://drills:8016
+      BOARD_CONTROL_TOKEN_FILE: /data/run/control-token
     volumes:
       - public-keys:/keys/public
       - private-keys:/keys/private

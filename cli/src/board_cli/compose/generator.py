@@ -343,7 +343,7 @@ def _environment(service: Service, role: str) -> str:
     if role == "keys":  # This is web's first container, so the others can refer to its anchor.
         return "environment: &pages-environment\n" + indent(variables + _KEYS_AND_UPLOADS, "  ")
     if service.keys:
-        additions = {"server": _MAIL + _CONTROL, "worker": _MAIL}
+        additions = {"server": _MAIL + _CONTROL, "worker": _MAIL + _CONTROL}
         variables = "<<: *pages-environment\n" + additions.get(role, "")
     return "environment:\n" + indent(variables, "  ") if variables else ""
 
