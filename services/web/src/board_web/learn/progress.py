@@ -69,8 +69,8 @@ def record_start(user: User, run: Run, answer: int) -> bool:
     with unit_of_work():
         result, is_new = Result.objects.get_or_create(user=user, run_id=run.id, defaults=fields)
         earlier = _results_of(user).filter(drill=run.name).exclude(id=result.id)
-        last_graded_id = earlier.filter(GRADED).values_list("id", flat=True).first()
-        earlier.exclude(id=last_graded_id).delete()
+        kept_ids = list(earlier.filter(GRADED).values_list("id", flat=True)[:1])
+        earlier.exclude(id__in=kept_ids).delete()
     return is_new
 
 
