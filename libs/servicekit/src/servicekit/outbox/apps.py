@@ -40,6 +40,7 @@ def make_log_watch() -> "Component | None":
 class OutboxConfig(ServiceConfig):
     name = "servicekit.outbox"
     label = "servicekit_outbox"
+    verbose_name = "Outbox"
     default_auto_field = "django.db.models.BigAutoField"
     metric_sources = (("outbox", outbox_samples),)  # Functions that yield Prometheus samples.
     worker_components = (  # Factories of the threads that `manage.py worker` runs.

@@ -47,6 +47,9 @@ class OutboxEvent(models.Model):
             models.Index(fields=["topic", "key"], name="outbox_refused", condition=models.Q(retry_at__isnull=False)),
         ]
 
+    def __str__(self) -> str:
+        return f"row {self.id} in {self._state.db}: topic {self.topic}, key {self.key}"
+
 
 class RelayLease(models.Model):
     """The row that says which relay may send, and those of `repair_lease`. `expires_ms` counts from the Unix epoch."""

@@ -13,6 +13,7 @@ from datetime import timedelta
 from django.db.models import Count, QuerySet
 from django.utils import timezone
 
+from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.models import REFUSAL_LENGTH_MAX, OutboxEvent
 
 log = logging.getLogger(__name__)
@@ -91,6 +92,12 @@ def of_exception(row: OutboxEvent, error: BaseException) -> str:
 
 def refused(using: str | None = None) -> QuerySet[OutboxEvent]:
     return OutboxEvent.objects.db_manager(using).filter(retry_at__isnull=False)
+
+
+def retry_now(rows: QuerySet[OutboxEvent]) -> int:
+    """Let the relay send these `refused` rows again without waiting for their time. Return their number."""
+    with write_lock(rows.db):  # Queues for SQLite's write lock.
+        return rows.update(retry_at=timezone.now())
 
 
 def summary(using: str | None = None) -> list[Refused]:

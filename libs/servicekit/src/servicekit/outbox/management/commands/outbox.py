@@ -9,12 +9,11 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import Error
 from django.db.models.functions import Length
-from django.utils import timezone
 
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases
 from servicekit.outbox.models import OutboxEvent
-from servicekit.outbox.refusals import reason_of, refused
+from servicekit.outbox.refusals import reason_of, refused, retry_now
 
 LISTED_MAX = 100
 
@@ -35,7 +34,8 @@ class Command(BaseCommand):
             if options["drop"] is not None:
                 self._drop(options["drop"], aliases)
             elif options["retry"]:
-                self.stdout.write(f"events that the worker sends again: {sum(map(_retry, aliases))}")
+                count = sum(retry_now(refused(alias)) for alias in aliases)
+                self.stdout.write(f"events that the worker sends again: {count}")
             elif not sum(map(self._list, aliases)):
                 self.stdout.write("no event is refused")
         except (Error, ImproperlyConfigured) as error:
@@ -76,8 +76,3 @@ def _chosen(alias: str | None) -> list[str]:
     if alias not in databases.aliases():
         raise CommandError(f"{alias} is not a database with an outbox; those are {', '.join(databases.aliases())}")
     return [alias]
-
-
-def _retry(alias: str) -> int:
-    with write_lock(alias):  # Queues for SQLite's write lock.
-        return refused(alias).update(retry_at=timezone.now())
