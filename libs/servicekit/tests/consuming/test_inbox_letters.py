@@ -6,18 +6,24 @@ it is replayed or dropped.
 """
 
 import io
+import re
+import threading
 import uuid
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from confluent_kafka import TopicPartition
 from django.core.management import CommandError, call_command
 from django.db import IntegrityError
-from servicekit.envelope import Envelope
-from servicekit.inbox import handling
-from servicekit.inbox.handling import RetryLater, handles, make_consumer
-from servicekit.inbox.models import ConsumedEvent, ConsumedPosition
+from servicekit.consuming import replaying
+from servicekit.envelope import BadEvent, Envelope
+from servicekit.inbox import Record, decoders, decodes, handling, letters
+from servicekit.inbox.handling import RetryLater, handles, make_consumer, make_inbox
+from servicekit.inbox.letter_rows import record_of
+from servicekit.inbox.letter_watch import make_letter_watch
+from servicekit.inbox.models import ConsumedEvent, ConsumedPosition, DeadLetter
+from servicekit.upkeep import dumps
 from waiting import wait_until
 
 pytestmark = [
@@ -107,9 +113,91 @@ def test_dead_letters_can_be_dropped_or_replayed_once_even_after_retention(kafka
     assert (dead_letters(), handled) == (["open dead letters: 0"], ["ada", "bob\x1b"])
 
 
-def test_without_a_broker_the_command_fails(name, settings, monkeypatch):
+def fail_once(kafka, name, running, event):
+    """Make a dead letter of the event. Return the list of the events that the handler takes from then on."""
+    handled = []
+
+    @handles("joined", topic=name)
+    def add(event):
+        if not DeadLetter.objects.exists():
+            raise KeyError("item")
+        handled.append(event)
+
+    kafka.send(name, event)
+    consume(running, 1)
+    return handled
+
+
+def test_a_letter_outlasts_both_topics_and_a_new_name_of_its_group(kafka, name, running, settings, monkeypatch):
+    handled = fail_once(kafka, name, running, joined("ada", text="x" * 1_010_000))  # It is too large for its copy.
+    for future in kafka.admin.delete_topics([name, f"{name}.{name}.dlt"]).values():
+        future.result(30)
+    settings.INBOX_GROUP = "billing"
+    call_command("inbox_groups", "--rename", name, "billing", stdout=io.StringIO())
+    assert re.search(r"KeyError\('item'\), in the handler \S+\.add, at \S+test_inbox_letters\.py:\d+$", dead_letters()[0])
+    assert '        raise KeyError("item")' in dead_letters("--show", "all")
+
+    # The command needs no broker either.
     monkeypatch.setattr("servicekit.consuming.topics.TIMEOUT_SECONDS", 0.1)
     settings.KAFKA_BOOTSTRAP_SERVERS = "127.0.0.1:1"
+    call_command("dead_letters", "--replay", "all", stdout=io.StringIO(), stderr=(errors := io.StringIO()))
+    assert "earlier releases cannot be read from 127.0.0.1:1" in errors.getvalue()
+    assert ([len(event.data["text"]) for event in handled], DeadLetter.objects.count()) == ([1_010_000], 0)
+
+
+def test_the_worker_imports_earlier_letters_and_warns_of_all_open_ones(kafka, name, running, settings):
+    fail_once(kafka, name, running, joined("ada"))
+    kafka.send(f"{name}.{name}.dlt", joined("bob"))
+    assert make_letter_watch() is None, "the board's console has the letters"
+    settings.CONSOLE_HAS_DEAD_LETTERS = False
+    watch = make_letter_watch()
+    with running(watch):
+        wait_until(lambda: DeadLetter.objects.count() > 1, "the import")
+    assert (watch.warning(), watch.problem()) == (f"open dead letters: 2 of {name}; see `manage.py dead_letters`", None)
+    dead_letters("--drop", "all")
+    assert watch.warning() is None
+
+
+def test_an_old_letter_is_closed_if_its_event_has_been_handled_since(kafka, name, running):
+    ada = joined("ada")
+    handled = fail_once(kafka, name, running, ada)
+    DeadLetter.objects.update(failed_at=datetime.now(UTC) - timedelta(days=20))
+    letters.close_handled(threading.Event())
+    assert (DeadLetter.objects.count(), ConsumedEvent.objects.count(), handled) == (1, 0, [])
+    kafka.send(name, ada)
+    consume(running, 2)
+    letters.close_handled(threading.Event())
+    assert (DeadLetter.objects.count(), len(handled)) == (0, 1)
+
+
+def test_a_replay_from_the_log_closes_the_letter(kafka, name, running):
+    handled = fail_once(kafka, name, running, joined("ada"))
+    replaying.replay(kafka.bootstrap_servers, make_inbox(), name, 0, 0)
+    assert (DeadLetter.objects.count(), len(handled)) == (0, 1)
+
+
+def test_neither_a_backup_nor_a_purge_leaves_the_text_of_a_letter(kafka, name, running):
+    began = datetime.now(UTC)
+    fail_once(kafka, name, running, joined("ada"))
+    assert b"KeyError" not in b"".join(dumps.dump())
+    for moment, count in ((began, 1), (datetime.now(UTC), 0)):
+        call_command("purge", "after", "--began", moment.isoformat(), stdout=io.StringIO())
+        assert DeadLetter.objects.count() == count
+
+
+def test_a_record_that_fails_again_keeps_one_letter_which_names_its_decoder(kafka, name, running, monkeypatch):
+    monkeypatch.setattr(decoders, "_decoders", {})
     handles("joined", topic=name)(print)
-    with pytest.raises(CommandError, match=r"cannot be read from 127\.0\.0\.1:1"):
-        dead_letters()
+
+    @decodes(name)
+    def decode(record):
+        raise BadEvent("name", "\0 and \ud800")
+
+    kafka.send_raw(name, b"\xff", key=b"\0")
+    consume(running, 1)
+    ConsumedPosition.objects.update(next=0)
+    consume(running, 1)
+    letter = DeadLetter.objects.get()
+    assert letter.reason.startswith(rf"name: \x00 and \ud800, in the decoder {letter.handler}, at {__file__}:")
+    assert letter.handler.endswith(".decode") and letter.cause == "BadEvent"
+    assert record_of(letter) == Record(name, b"\xff", b"\0", {"trace": b"t-1"}, 0, 0, letter.timestamp_ms)

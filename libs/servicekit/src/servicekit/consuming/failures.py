@@ -11,11 +11,12 @@ from collections.abc import Mapping
 from confluent_kafka import Consumer, Message, TopicPartition
 
 from servicekit.consuming.commits import OffsetCommits
-from servicekit.consuming.dead_letters import DeadLetters
+from servicekit.consuming.dead_letters import DeadLetters, Failure, StoresLetters, explain
 from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.positions import Partition, Projection, Step
+from servicekit.consuming.records import Record
 from servicekit.consuming.retries import Retries, RetryLater
-from servicekit.envelope import Envelope
+from servicekit.envelope import BadEvent, Envelope
 from servicekit.runtime import crash_points
 
 log = logging.getLogger(__name__)
@@ -85,19 +86,28 @@ class FailedRecords:
             log.error("%s has no effect; %s. Its handler failed at %s", event, outlook, place, exc_info=error)
         if delay is None:
             culprit = "effect" if envelope else "decoder"
-            self.dead_letter(message, step, f"the {culprit} failed {self._retries.count(partition)} times: {error!r}")
+            reason = explain(f"the {culprit} failed {self._retries.count(partition)} times: {error!r}", error)
+            self.dead_letter(message, step, Failure.of(error, reason, envelope.type if envelope else ""))
 
-    def dead_letter(self, message: Message, step: Step, reason: str) -> None:
+    def reject(self, message: Message, step: Step, error: BadEvent) -> None:
+        """Make a dead letter of an invalid record, for which a retry would change nothing."""
+        self.dead_letter(message, step, Failure.of(error, explain(str(error), error)))
+
+    def dead_letter(self, message: Message, step: Step, failure: Failure) -> None:
         """Send the dead letter, and then advance the position. A crash in between repeats the dead letter, but never loses it."""
         if self._dead_in_a_row >= DEAD_IN_A_ROW_MAX:
             raise TooManyDeadLetters(
                 f"{DEAD_IN_A_ROW_MAX} records in a row became dead letters, and the next would too, at "
-                f"{step.topic}-{step.partition} offset {message.offset()}: {reason}. "
+                f"{step.topic}-{step.partition} offset {message.offset()}: {failure.reason}. "
                 "Consuming stopped until this process is restarted"
             )
-        self._dead_letters.send(message, reason)
+        store = self._projection.store
+        self._dead_letters.send(message, failure.reason, is_stored=isinstance(store, StoresLetters))
         crash_points.reach("consumer.after-dead-letter-before-commit")
-        self._projection.store.skip(step)
+        if isinstance(store, StoresLetters):
+            store.skip_with_letter(step, Record.of(message), failure)
+        else:
+            store.skip(step)
         self._dead_in_a_row += 1
 
     def due_partitions(self) -> list[Partition]:

@@ -9,6 +9,7 @@ import logging
 from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 from tinykraft_wire.client.closing import close_consumer
 
+from servicekit.consuming.dead_letters import StoresLetters, explain
 from servicekit.consuming.log_ends import TIMEOUT_SECONDS, reader
 from servicekit.consuming.positions import DependencyDown, Projection, Step
 from servicekit.consuming.records import Record, decoder_of
@@ -35,22 +36,25 @@ def replay(
 
     Raises NoRecord if it is gone, StillFails if it is unreadable or fails again, and DependencyDown in an outage.
     """
-    envelope = open_again(read_record(bootstrap_servers, topic, partition, offset, timestamp_ms=timestamp_ms), projection)
+    record = Record.of(read_record(bootstrap_servers, topic, partition, offset, timestamp_ms=timestamp_ms))
+    envelope = open_again(record, projection)
     apply_again(projection, Step(topic, partition, offset, offset + 1, is_repeated=True), envelope)
+    if isinstance(projection.store, StoresLetters):
+        projection.store.close_letter(record)
     return envelope
 
 
-def open_again(message: Message | Record, projection: Projection) -> Envelope:
+def open_again(record: Record, projection: Projection) -> Envelope:
     """Return the event in a record. Raises StillFails if the projection cannot read it."""
     try:
-        return decoder_of(projection)(message if isinstance(message, Record) else Record.of(message))
+        return decoder_of(projection)(record)
     except (BadEvent, UnknownType, NewerVersion) as error:
-        raise StillFails(str(error)) from error
+        raise StillFails(explain(str(error), error)) from error
     except DependencyDown:
         raise
     except Exception as error:
         log.exception("the record was not decoded again")
-        raise StillFails(f"the decoder failed: {error!r}") from error
+        raise StillFails(explain(f"the decoder failed: {error!r}", error)) from error
 
 
 def apply_again(projection: Projection, step: Step, envelope: Envelope) -> None:
@@ -62,7 +66,7 @@ def apply_again(projection: Projection, step: Step, envelope: Envelope) -> None:
         raise
     except Exception as error:
         log.exception("event %s of type %s has no effect again", envelope.id, envelope.type)
-        raise StillFails(f"the effect failed: {error!r}") from error
+        raise StillFails(explain(f"the effect failed: {error!r}", error)) from error
     log.info("replayed %s-%d at offset %d", step.topic, step.partition, step.expected)
 
 

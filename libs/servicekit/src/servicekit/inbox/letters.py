@@ -1,144 +1,96 @@
-"""Lists, replays and drops the inbox's dead letters: copies of events whose handlers kept failing, in a topic of their own.
+"""Replays the inbox's dead letters: records that could not be handled, and wait in the table `DeadLetter` for a decision.
 
-A letter is open until it is replayed or dropped, which adds a `ClosedLetter` row. A replay handles the copy of the event that is
-in the letter, so it works after retention has deleted the original. The group's position stays as it is, and no other group gets
-the event again.
+A replay handles the copy of the record that is in the row, so it needs no Kafka. The group's position stays as it is, and no
+other group gets the event again.
 """
 
-import hashlib
-import re
-import time
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
+import threading
+from dataclasses import replace
 
-from confluent_kafka import KafkaException, Message, TopicPartition
-from tinykraft_wire.client.closing import closing_consumer
+from django.utils import timezone
 
 from servicekit.consuming import replaying
-from servicekit.consuming.dead_letters import dead_letter_topic
-from servicekit.consuming.log_ends import POLL_SECONDS, is_end, reader
-from servicekit.consuming.positions import DependencyDown, Partition, Step
-from servicekit.consuming.records import Record, headers_of
-from servicekit.consuming.topics import Topics
-from servicekit.inbox.handling import Inbox
-from servicekit.inbox.models import ClosedLetter, ConsumedPosition, database
+from servicekit.consuming.dead_letters import Failure
+from servicekit.consuming.positions import Step
+from servicekit.consuming.records import Record
+from servicekit.db.sqlite_lock import write_lock
+from servicekit.inbox.handling import Inbox, declared_groups, make_inbox
+from servicekit.inbox.letter_rows import columns_of, open_letters, record_of
+from servicekit.inbox.models import DeadLetter, database
 from servicekit.inbox.outages import guarded
+from servicekit.inbox.positions import KEEP
+from servicekit.runtime.project import bootstrap_servers
 
-READ_TIMEOUT_SECONDS = 15.0
-
-
-@dataclass(frozen=True)
-class Letter:
-    """A record of a dead letter topic. `topic`, `partition` and `offset` are those of the original record."""
-
-    message: Message
-    topic: str
-    partition: int
-    offset: int
-    time: str
-    reason: str
-    has_value: bool  # False if the event was too large to be copied into the letter.
-
-    @property
-    def id(self) -> str:
-        return f"{self.topic}:{self.partition}:{self.offset}"
-
-    @property
-    def timestamp_ms(self) -> int | None:
-        """The timestamp of the original record. Letters of earlier releases have none."""
-        text = Record.of(self.message).header("dlt.timestamp") or ""
-        return int(text) if re.fullmatch("-?[0-9]{1,19}", text) else None
-
-    @property
-    def original(self) -> Record:
-        """The copied record with its own place and timestamp, from which a decoder may derive the event's id."""
-        copy = Record.of(self.message)
-        timestamp_ms = copy.timestamp_ms if self.timestamp_ms is None else self.timestamp_ms
-        return replace(copy, topic=self.topic, partition=self.partition, offset=self.offset, timestamp_ms=timestamp_ms)
-
-    @property
-    def digest(self) -> str:
-        """Identifies the letter itself. The timestamp distinguishes it from a letter at the same offset of a recreated topic."""
-        place = (self.message.topic(), self.message.partition(), self.message.offset(), self.message.timestamp()[1])
-        return hashlib.sha256(repr(place).encode()).hexdigest()
+# The age from which `close_handled` checks a letter. It leaves time for a worker that is stopped for a while.
+CHECKED_AFTER = KEEP / 2
 
 
-def _letter(message: Message, topic: str) -> Letter:
-    """Parse a letter. A record that somebody else wrote to this topic lacks our headers, and is named by its own offset."""
-    headers = {name: value.decode(errors="replace") for name, value in headers_of(message) if isinstance(value, bytes)}
+def replay(letter: DeadLetter) -> None:
+    """Handle the event, unless it has taken effect already, and close the letter. Call it outside of any transaction.
+
+    Raises StillFails if it is unreadable, has no handler or fails again, NoRecord if neither letter nor log has the record, and
+    DependencyDown in an outage. After a new failure, the letter describes that one.
+    """
+    if letter.group.name not in declared_groups():
+        raise replaying.StillFails(f"no handler belongs to the group {letter.group.name} any more")
+    inbox = make_inbox(letter.group.name)
+    with guarded():
+        whole_letter = open_letters().filter(id=letter.id).first()  # The caller need not have loaded the record.
+    if whole_letter is None:
+        raise replaying.NoRecord("somebody else has replayed or dropped it meanwhile")
+    _handle(whole_letter, inbox)
+    # If the process dies here, the next replay finds the event's id in the inbox and only closes the letter.
+    close(letter)
+
+
+def _handle(letter: DeadLetter, inbox: Inbox) -> None:
+    record = record_of(letter) if letter.is_whole else _read_from_log(letter)
+    event_type = letter.type
     try:
-        partition, offset = int(headers["dlt.partition"]), int(headers["dlt.offset"])
-    except (KeyError, ValueError):
-        partition, offset = message.partition() or 0, message.offset() or 0
-    when, reason = headers.get("dlt.time", "unknown time"), headers.get("dlt.reason", "no reason is given")
-    return Letter(message, topic, partition, offset, when, reason, has_value="dlt.value" not in headers)
-
-
-class Letters:
-    """The dead letters of one inbox. All methods raise DependencyDown if Kafka or the database does not respond."""
-
-    def __init__(self, bootstrap_servers: str, group: str, inbox: Inbox) -> None:
-        self._bootstrap_servers, self._group, self._inbox = bootstrap_servers, group, inbox
-
-    def open(self) -> Iterator[Letter]:
-        """Yield the letters that were neither replayed nor dropped. Those of one key come in the order in which they failed."""
-        with guarded():
-            # A handler may name a regular expression. The stored positions tell which topics it has matched.
-            consumed_topics = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
-            closed_digests = set(ClosedLetter.objects.using(database()).values_list("digest", flat=True))
-        names = consumed_topics.union(self._inbox.topics)
-        topics = {topic for topic in names if self._inbox.reads(topic) and not topic.startswith("^")}
-        original_topics = {dead_letter_topic(topic, self._group): topic for topic in topics}
-        try:
-            for message in self._read(self._ranges(sorted(original_topics))):
-                letter = _letter(message, original_topics[str(message.topic())])
-                if letter.digest not in closed_digests:
-                    yield letter
-        except KafkaException as error:
-            raise DependencyDown(f"the dead letters cannot be read from {self._bootstrap_servers}: {error}") from error
-
-    def _ranges(self, names: list[str]) -> dict[Partition, range]:
-        """Return the offsets of the partitions that have letters. A topic may not exist before its first letter."""
-        cluster = Topics(self._bootstrap_servers, "dead-letters")
-        topics = cluster.describe(names) if names else {}
-        partitions = [(name, number) for name, topic in topics.items() for number in range(topic.partitions)]
-        return {partition: offsets for partition in partitions if (offsets := cluster.offsets(*partition))}
-
-    def _read(self, ranges: dict[Partition, range]) -> Iterator[Message]:
-        with closing_consumer(reader(self._bootstrap_servers, "dead-letters", tells_end=True)) as consumer:
-            for partition, offsets in ranges.items():
-                consumer.assign([TopicPartition(*partition, offsets.start)])
-                position, received_at = offsets.start, time.monotonic()
-                while position < offsets.stop:
-                    if (message := consumer.poll(POLL_SECONDS)) is None:
-                        if time.monotonic() - received_at > READ_TIMEOUT_SECONDS:
-                            raise DependencyDown(f"{partition[0]}-{partition[1]} sent nothing for {READ_TIMEOUT_SECONDS:g} s")
-                        continue
-                    if is_end(message):
-                        break
-                    if message.error() is not None:
-                        raise KafkaException(message.error())
-                    yield message
-                    position, received_at = int(message.offset() or 0) + 1, time.monotonic()
-
-    def replay(self, letter: Letter) -> None:
-        """Handle the event, unless it has taken effect already, and close the letter.
-
-        Raises StillFails if it is unreadable, has no handler or fails again, and NoRecord if neither letter nor log has it.
-        """
-        record = letter.original
-        if not letter.has_value:
-            place = letter.topic, letter.partition, letter.offset
-            record = Record.of(replaying.read_record(self._bootstrap_servers, *place, timestamp_ms=letter.timestamp_ms))
-        envelope = replaying.open_again(record, self._inbox)
-        if not self._inbox.subscriptions_of(envelope, letter.topic):
+        envelope = replaying.open_again(record, inbox)
+        event_type = envelope.type
+        if not inbox.subscriptions_of(envelope, letter.topic):
             raise replaying.StillFails(f"no handler takes {envelope.type} from {letter.topic} any more")
         step = Step(letter.topic, letter.partition, letter.offset, letter.offset + 1, is_repeated=True)
-        replaying.apply_again(self._inbox, step, envelope)
-        # If the process dies here, the next replay finds the event's id in the inbox and only closes the letter.
-        self.close(letter)
+        replaying.apply_again(inbox, step, envelope)
+    except replaying.StillFails as error:
+        if error.__cause__ is not None:
+            failure = Failure.of(error.__cause__, str(error), event_type)
+            with guarded(), write_lock(database()):
+                open_letters().filter(id=letter.id).update(**columns_of(failure))
+        raise
 
-    def close(self, letter: Letter) -> None:
-        """Mark the letter as done, so that it is no longer listed or replayed."""
-        with guarded():
-            ClosedLetter.objects.using(database()).get_or_create(digest=letter.digest)
+
+def _read_from_log(letter: DeadLetter) -> Record:
+    place = letter.topic, letter.partition, letter.offset
+    timestamp_ms = None if letter.timestamp_ms < 0 else letter.timestamp_ms
+    return Record.of(replaying.read_record(bootstrap_servers(), *place, timestamp_ms=timestamp_ms))
+
+
+def close(letter: DeadLetter) -> None:
+    """Delete the letter. Raises DependencyDown in an outage."""
+    with guarded(), write_lock(database()):
+        open_letters().filter(id=letter.id).delete()
+
+
+def close_handled(stop: threading.Event) -> None:
+    """Close the old letters whose events have taken effect since, as a duplicate does, or after a move of the position.
+
+    A letter outlasts the id of its event, and a replay would then repeat the effect. Raises DependencyDown in an outage.
+    """
+    old_letters = open_letters().filter(failed_at__lt=timezone.now() - CHECKED_AFTER, is_whole=True)
+    with guarded():
+        for inbox in map(make_inbox, declared_groups()):
+            for letter_id in list(old_letters.filter(group__name=inbox.group).values_list("id", flat=True)):
+                if stop.is_set():
+                    return
+                if (letter := old_letters.filter(id=letter_id).first()) is not None and _is_handled(letter, inbox):
+                    close(letter)
+
+
+def _is_handled(letter: DeadLetter, inbox: Inbox) -> bool:
+    try:
+        envelope = inbox.decode_record(record_of(letter))
+    except Exception:  # noqa: BLE001 - a decoder may raise anything, and its letter then stays
+        return False
+    return inbox.has_handled(replace(envelope, topic=letter.topic))

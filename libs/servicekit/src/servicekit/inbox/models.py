@@ -5,6 +5,7 @@ import uuid
 from django.db import models, router
 
 EVENT_ID_MAX = 255
+NAME_MAX = 255
 FIRST_GROUP_ID = 1  # The rows of releases before 2.0 belong to this group.
 
 
@@ -71,10 +72,55 @@ class ConsumedEvent(models.Model):
         db_table = "consumed_event"
 
 
-class ClosedLetter(models.Model):
-    """A dead letter that was replayed or dropped. The letter itself stays in its topic, where nothing can be changed."""
+class DeadLetter(models.Model):
+    """A record that a group could not handle. The row stays until somebody replays or drops it."""
 
-    digest = models.CharField(max_length=64, primary_key=True)  # A hash of the letter's place in Kafka (`Letter.digest`).
+    group = models.ForeignKey(ConsumerGroup, models.PROTECT, related_name="letters", db_index=False)
+    digest = models.CharField(max_length=64)  # It identifies the record (`letter_rows.digest_of`).
+    topic = models.CharField(max_length=249)
+    partition = models.PositiveBigIntegerField()
+    offset = models.PositiveBigIntegerField()
+    timestamp_ms = models.BigIntegerField()
+    failed_at = models.DateTimeField()
+    # The event's type, the handler or decoder that has failed, and the class of its exception. Each is empty if it is unknown.
+    type = models.CharField(max_length=NAME_MAX)
+    handler = models.CharField(max_length=NAME_MAX)
+    cause = models.CharField(max_length=NAME_MAX)
+    reason = models.TextField()
+    traceback = models.TextField()
+    is_whole = models.BooleanField()  # False if an earlier release left the value out, because it was too large.
+    headers = models.TextField()  # A JSON object. PostgreSQL's own type for JSON cannot hold NUL.
+    key = models.BinaryField(null=True)
+    value = models.BinaryField(null=True)
+
+    class Meta:
+        indexes = [models.Index(fields=["failed_at", "id"], name="servicekit_letter_age")]  # noqa: RUF012 - Django's own shape
+        constraints = [models.UniqueConstraint(fields=["group", "digest"], name="servicekit_letter_of_record")]  # noqa: RUF012
+
+    def __str__(self) -> str:
+        return f"{self.place} of {self.group}"
+
+    @property
+    def place(self) -> str:
+        """The id by which commands name the letter."""
+        return f"{self.topic}:{self.partition}:{self.offset}"
+
+
+class LetterTopic(models.Model):
+    """A topic in which a release before 2.0 may have left dead letters (see `servicekit.inbox.earlier_letters`)."""
+
+    name = models.TextField(primary_key=True)
+    # There is no constraint, because the migration adds rows before their group has one.
+    group = models.ForeignKey(ConsumerGroup, models.CASCADE, db_constraint=False, db_index=False)
+    topic = models.CharField(max_length=249)  # The topic of the records that have failed.
+    topic_id = models.TextField(default="")  # Kafka's id of the topic `name`, to which the positions apply.
+    positions = models.JSONField(default=dict)  # The offset that the import reads next, by the number of the partition.
+
+
+class ClosedLetter(models.Model):
+    """A dead letter of a release before 2.0 that was replayed, dropped or imported. It stays in its topic all the same."""
+
+    digest = models.CharField(max_length=64, primary_key=True)  # A hash of the letter's place in Kafka.
     closed_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
