@@ -55,6 +55,8 @@ DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 MIGRATIONS_LIFT_STATEMENT_TIMEOUT = True
 # How long a purge (erasing deleted data) may lock a PostgreSQL table, even if requests fail meanwhile. With 0 it gives way.
 PURGE_LOCK_SECONDS = environment.whole_number("BOARD_PURGE_LOCK_SECONDS", 0, smallest=0, largest=86_400)
+# Staff retry and drop dead letters in the console, from their topics. So the inbox's worker does not warn of them.
+CONSOLE_HAS_DEAD_LETTERS = True
 
 USE_TZ = True
 TIME_ZONE = "UTC"

@@ -108,7 +108,7 @@ class Member:
             "group", projection, self.assignment, self.progress, failed, overlap=overlap, redundant=None
         )
 
-    def send(self, message, reason):
+    def send(self, message, reason, is_stored):
         self.dead_letters.append((message.partition(), message.offset()))
 
     def process(self, messages):

@@ -169,7 +169,7 @@ class RecordProcessor:
         partition = partition_of(message)
         step = self._overlap.step(partition, message)
         if envelope is None and isinstance(error, BadEvent):
-            self._failed.dead_letter(message, step, str(error))
+            self._failed.reject(message, step, error)
         else:
             self._failed.retry_or_dead_letter(message, step, envelope, error)
         if not self._failed.is_waiting(partition):

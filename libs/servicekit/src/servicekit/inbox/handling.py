@@ -162,6 +162,15 @@ class Inbox:
         """Handle one event and advance the position in one transaction. A replayed event leaves the position as it is."""
         self._transact([] if step.is_repeated else [step], [replace(envelope, topic=step.topic)], self.store.lock())
 
+    def has_handled(self, envelope: Envelope) -> bool:
+        """Return whether the event has handlers on its topic, and would be dropped as a duplicate for all of them."""
+        handled = deduplication.HandledEvents(self.group_id)
+        with guarded(), write_lock(database()), transaction.atomic(using=database()):
+            self.store.take_all([])
+            calls, _ = self._claim([envelope], handled)
+            transaction.set_rollback(True, using=database())
+        return any(not handlers for _, handlers in calls)
+
     def _transact(self, steps: Sequence[Step], envelopes: Sequence[Envelope], lock: AbstractContextManager[None]) -> None:
         """Advance the positions and handle the events in one transaction. It is committed unless this raises an exception."""
         close_broken_connections()

@@ -6,16 +6,18 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import Any
 
-from django.db import connections
+from django.db import connections, transaction
 from django.db.models import QuerySet
 from django.dispatch import Signal
 
+from servicekit.consuming.dead_letters import Failure
 from servicekit.consuming.last_records import LastRecord, to_text
 from servicekit.consuming.positions import Partition, PositionMoved, Progress, StartRefused, Step
+from servicekit.consuming.records import Record
 from servicekit.db import plain_sql
 from servicekit.db.pruning import Pruning
 from servicekit.db.sqlite_lock import write_lock
-from servicekit.inbox import stored_groups
+from servicekit.inbox import letter_rows, stored_groups
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition, ConsumerGroup, database
 from servicekit.inbox.outages import guarded
 
@@ -140,6 +142,16 @@ class TablePositions:
     def skip(self, step: Step) -> None:
         with guarded(), self.lock():
             self.take(step)
+
+    def skip_with_letter(self, step: Step, record: Record, failure: Failure) -> None:
+        group_id = self.stored_group.id
+        with guarded(), write_lock(database()), transaction.atomic(using=database()):
+            self.take(step)
+            letter_rows.store(group_id, record, failure)
+
+    def close_letter(self, record: Record) -> None:
+        with guarded(), write_lock(database()):
+            letter_rows.open_letters().filter(group=self.stored_group, digest=letter_rows.digest_of(record)).delete()
 
     def move(self, positions: Mapping[Partition, int], topic_ids: Mapping[str, str]) -> None:
         """Store these positions, whatever they are now. A running consumer's next `take` then fails, and it seeks to them."""

@@ -16,6 +16,7 @@ from servicekit.consuming.positions import StartRefused
 from servicekit.db import advisory_locks
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.inbox.deduplication import HandledEvents
+from servicekit.inbox.letter_rows import open_letters
 from servicekit.inbox.models import FIRST_GROUP_ID, ConsumedPosition, ConsumerGroup, database
 from servicekit.runtime.project import inbox_group
 
@@ -108,6 +109,10 @@ def copy(source: ConsumerGroup, name: str, declared: Declared) -> None:
         row.group = target
     positions().bulk_create(rows)
     HandledEvents(source.id).copy_to(HandledEvents(target.id))
+    # The handlers that have moved have not had the events of the open dead letters either.
+    for letter in open_letters().filter(group=source).iterator(chunk_size=1):
+        letter.pk, letter.group = None, target
+        letter.save(using=database())
 
 
 def delete(group: ConsumerGroup) -> None:

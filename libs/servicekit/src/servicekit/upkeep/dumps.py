@@ -77,6 +77,8 @@ def _rows_to_dump(model: type[Model]) -> QuerySet[Any]:
             return rows.filter(sent_at__isnull=True)
         case "relay_lease":  # after a restore, the outbox's sender would wait for the lease of a process that never ran there
             return rows.none()
+        case "servicekit_inbox_deadletter":  # it may hold a text that was deleted since, and a restore republishes the state
+            return rows.none()
     return rows
 
 

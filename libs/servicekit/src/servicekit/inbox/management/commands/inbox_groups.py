@@ -8,6 +8,7 @@ from django.db import DatabaseError
 from django.db.models import ProtectedError
 
 from servicekit.inbox import stored_groups
+from servicekit.inbox.earlier_letters import import_or_warn
 from servicekit.inbox.handling import check_group_name, declared_handlers
 from servicekit.inbox.models import ConsumerGroup
 from servicekit.inbox.stored_groups import Declared, groups
@@ -27,6 +28,8 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             declared = declared_handlers()
+            if options["copy"] and (warning := import_or_warn()):  # The copy needs the dead letters of earlier releases too.
+                self.stderr.write(warning)
             with stored_groups.changing():
                 if options["rename"]:
                     _rename(*options["rename"])
