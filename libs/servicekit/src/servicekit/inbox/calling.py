@@ -17,7 +17,7 @@ from servicekit.inbox.models import database
 
 Handler = Callable[[Envelope], Any]
 SAVEPOINT_ADVICE = "To catch a database error, put the statement into a `with transaction.atomic():` inside the `try`"
-_NOTE = "in the handler "
+_NOTES = ("in the handler ", "in the decoder ")
 _GENERATOR = "is a generator, whose body would never run. Remove its `yield`"
 _CLOSED = "closed the database connection, which rolled its transaction back. Leave closing and reconnecting to the inbox"
 
@@ -42,15 +42,20 @@ def copies(envelope: Envelope, count: int) -> list[Envelope]:
 
 
 def call(handler: Handler, envelope: Envelope) -> None:
-    """Run the handler as `_run` does. An exception gets the handler's name as `inbox_handler`, and a note with its line."""
+    """Run the handler as `_run` does. An exception says where it was raised (`note_origin`)."""
     try:
         _run(handler, envelope)
     except Exception as error:
-        # Writing to `__dict__` also works for a frozen dataclass, and replaces the note if one exception is raised repeatedly.
-        notes = [note for note in getattr(error, "__notes__", ()) if not note.startswith(_NOTE)]
-        note = f"{_NOTE}{name_of(handler)}{_line(handler, error)}"
-        vars(error).update(inbox_handler=name_of(handler), __notes__=[*notes, note])
+        note_origin(error, "handler", handler)
         raise
+
+
+def note_origin(error: Exception, role: str, function: Callable[..., Any]) -> None:
+    """Give the error the name of the "handler" or "decoder" that has raised it as `inbox_handler`, and a note with its line."""
+    # Writing to `__dict__` also works for a frozen dataclass, and replaces the note if one exception is raised repeatedly.
+    notes = [note for note in getattr(error, "__notes__", ()) if not note.startswith(_NOTES)]
+    note = f"in the {role} {name_of(function)}{_line(function, error)}"
+    vars(error).update(inbox_handler=name_of(function), __notes__=[*notes, note])
 
 
 def _line(handler: Handler, error: Exception) -> str:

@@ -7,6 +7,7 @@ from typing import TypeVar
 from servicekit.consuming.records import BadId, Record, is_binary, is_structured, read_cloud_event
 from servicekit.consuming.subscriptions import is_pattern, matches
 from servicekit.envelope import BadEvent, Envelope, UnknownType, parse_object, with_declared_data
+from servicekit.inbox.calling import note_origin
 
 Decoder = Callable[[Record], Envelope | None]
 D = TypeVar("D", bound=Decoder)
@@ -121,10 +122,11 @@ def _decode_whole_event(record: Record, types: Container[str], decoder: Decoder)
 def _call(decoder: Decoder, record: Record, types: Container[str]) -> Envelope:
     try:
         envelope = decoder(record)
-    except BadId as error:
-        if error.event_type in types:
-            raise
-        raise UnknownType(error.event_type) from None
+    except Exception as error:
+        if isinstance(error, BadId) and error.event_type not in types:
+            raise UnknownType(error.event_type) from None
+        note_origin(error, "decoder", decoder)
+        raise
     if envelope is None:
         raise UnknownType("None, as the decoder returns it")
     if not isinstance(envelope, Envelope):
