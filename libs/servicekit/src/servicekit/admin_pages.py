@@ -38,7 +38,9 @@ def register(model: type[Model], model_admin: type[ModelAdmin]) -> None:
 
 def as_text(text: str) -> str:
     """Return HTML that shows a text of another program as it is, with control characters as escape sequences."""
-    printable = "".join(character if character.isprintable() or character == "\n" else repr(character)[1:-1] for character in text)
+    printable = "".join(
+        character if character.isprintable() or character == "\n" else repr(character)[1:-1] for character in text
+    )
     return format_html('<pre style="margin: 0; padding: 0; white-space: pre-wrap; overflow-wrap: anywhere">{}</pre>', printable)
 
 
@@ -113,9 +115,11 @@ class FailuresAdmin(ReadOnlyAdmin):
 
     def first_rows(self, request: HttpRequest, selected: QuerySet[Any]) -> Sequence[Any]:
         """Return the oldest of the selected rows, as many as one action takes."""
-        rows = list(selected.order_by("pk")[: ACTION_ROWS_MAX + 1])
+        rows = list(selected.order_by(*self.get_ordering(request))[: ACTION_ROWS_MAX + 1])
         if len(rows) > ACTION_ROWS_MAX:
-            self.message_user(request, f"One action takes only the oldest {ACTION_ROWS_MAX}. Repeat it for the rest.", messages.WARNING)
+            self.message_user(
+                request, f"One action takes only the oldest {ACTION_ROWS_MAX}. Repeat it for the rest.", messages.WARNING
+            )
         return rows[:ACTION_ROWS_MAX]
 
     @admin.action(description="Drop selected %(verbose_name_plural)s", permissions=["drop"])
