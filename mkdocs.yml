@@ -90,6 +90,7 @@ nav:
       - Publish events: docs/outbox.md
       - Handle events: docs/inbox.md
       - Typed events: docs/events.md
+      - Django's admin: docs/admin.md
       - Run Celery on Kafka: docs/celery.md
       - Python APIs:
           - Overview: docs/api/README.md
