@@ -12,12 +12,12 @@ import pytest
 from confluent_kafka import KafkaError, Message
 from event_histories import History
 from servicekit.consuming import replaying
-from servicekit.consuming.dead_letters import dead_letter_topic
+from servicekit.consuming.dead_letters import Failure, dead_letter_topic
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.replaying import NoRecord, StillFails, replay
 from servicekit.envelope import Envelope, encode
-from servicekit.inbox.handling import Inbox
-from servicekit.inbox.letters import Letter, Letters
+from servicekit.inbox import Record, handling, letter_rows
+from servicekit.inbox.letters import replay as replay_row
 from waiting import wait_until
 
 
@@ -77,15 +77,19 @@ def test_replay_of_a_missing_offset_raises_no_record(kafka, topic, diary, offset
         replay(kafka.bootstrap_servers, diary, topic, 1, offset)
 
 
-def test_letter_is_not_replayed_as_another_record_that_has_its_offset_now(kafka, name, topic) -> None:
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_letter_is_not_replayed_as_another_record_that_has_its_offset_now(kafka, topic, database, settings, monkeypatch) -> None:
+    settings.KAFKA_BOOTSTRAP_SERVERS = kafka.bootstrap_servers
+    monkeypatch.setattr(handling, "_handlers", {})
+    handling.handles("joined", topic=topic)(print)
     kafka.send_raw(topic, b"no event", partition=1)
     timestamp_ms = replaying.read_record(kafka.bootstrap_servers, topic, 1, 0).timestamp()[1]
 
     def replay_letter(original_ms: int) -> None:
         """The letter has no copy of its event, so the inbox reads that from the log."""
-        copy = Message(topic="letters", partition=0, offset=0, headers=[("dlt.timestamp", b"%d" % original_ms)])
-        letter = Letter(copy, topic, 1, 0, "", "", has_value=False)
-        Letters(kafka.bootstrap_servers, name, Inbox({})).replay(letter)
+        record = Record(topic, None, partition=1, timestamp_ms=original_ms)
+        letter_rows.store(handling.make_inbox().group_id, record, Failure(""), is_whole=False)
+        replay_row(letter_rows.open_letters().last())
 
     with pytest.raises(NoRecord, match="another record"):
         replay_letter(timestamp_ms - 1)
