@@ -17,10 +17,14 @@ from servicekit import database_checks
 from wheels import must, run
 
 BACKEND = """
-from django.db.backends.sqlite3 import base
+from django.db.backends.sqlite3 import base, features
+
+class DatabaseFeatures(features.DatabaseFeatures):
+    supports_json_field = True  # SQLite's backend would connect to find that out.
 
 class DatabaseWrapper(base.DatabaseWrapper):
     vendor = "mysql"
+    features_class = DatabaseFeatures
 """
 SETTINGS = """
 SQLITE = {"ENGINE": "django.db.backends.sqlite3", "NAME": "db.sqlite3"}

@@ -165,7 +165,7 @@ def test_a_misspelt_type_or_topic_is_logged_once(name, running, send, caplog):
     for _ in range(3):
         send({"type": "joined"})
     consume(running, 3)
-    assert caplog.text.count(f"skipping records of {name}: events of type 'joined' are not handled here") == 1
+    assert caplog.text.count(f"has no handler for 'joined' on {name}") == 1
     assert caplog.text.count("is not used") == caplog.text.count("the decoder of misspelt is not used") == 1
 
 
