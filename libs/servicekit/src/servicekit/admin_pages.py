@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 
 from django.contrib import admin, messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
-from django.contrib.auth import get_permission_codename
 from django.db import connections, transaction
 from django.db.models import BinaryField, Model, QuerySet
 from django.db.models.functions import Length, Substr
@@ -100,10 +99,10 @@ class FailuresAdmin(ReadOnlyAdmin):
     actions = ("retry", "delete_selected")
 
     def has_retry_permission(self, request: HttpRequest) -> bool:
-        return request.user.has_perm(f"{self.opts.app_label}.{get_permission_codename('change', self.opts)}")
+        return ModelAdmin.has_change_permission(self, request)
 
     def has_drop_permission(self, request: HttpRequest) -> bool:
-        return request.user.has_perm(f"{self.opts.app_label}.{get_permission_codename('delete', self.opts)}")
+        return ModelAdmin.has_delete_permission(self, request)
 
     def get_urls(self) -> list[URLPattern]:
         """Exempt the pages from ATOMIC_REQUESTS, so that each retry commits by itself, as it does in the worker."""

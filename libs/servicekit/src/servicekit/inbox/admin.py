@@ -143,7 +143,7 @@ class ConsumedPositionAdmin(ReadOnlyAdmin):
 
     @admin.display(description="group", ordering="group__name")
     def group_name(self, position: ConsumedPosition) -> str:
-        return position.group.name
+        return str(position.group)
 
 
 register(DeadLetter, DeadLetterAdmin)
