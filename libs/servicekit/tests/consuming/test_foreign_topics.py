@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Producer
 from django.core.management import CommandError, call_command
 from servicekit.envelope import BadEvent
-from servicekit.inbox import TOMBSTONE, Record, decoders, decodes, handles, plain_json
+from servicekit.inbox import TOMBSTONE, Record, decoders, decodes, handles, handling, plain_json
 from servicekit.inbox.handling import make_consumer, make_inbox
 from servicekit.inbox.models import ConsumedPosition
 from waiting import wait_until
@@ -162,6 +162,7 @@ def test_a_misspelt_type_or_topic_is_logged_once(name, running, send, caplog):
     decodes(name)(plain_json)
     decodes("misspelt")(plain_json)
     handles("joind", topic=name)(print)
+    handling.make_consumers()  # The worker does this, which checks the decoders against the topics of all groups.
     for _ in range(3):
         send({"type": "joined"})
     consume(running, 3)
