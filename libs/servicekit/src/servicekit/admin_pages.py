@@ -6,6 +6,7 @@ Nothing can be added or edited there. The permission "change" allows the action 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+from django.apps import apps
 from django.contrib import admin, messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
 from django.db import connections, transaction
@@ -30,8 +31,8 @@ SHOWN_BYTES_MAX = 100_000
 
 
 def register(model: type[Model], model_admin: type[ModelAdmin]) -> None:
-    """Add a page to the default site, unless the project has its own for this model."""
-    if not admin.site.is_registered(model):
+    """Add a page to the default site, if there is one, unless the project has its own for this model."""
+    if apps.is_installed("django.contrib.admin") and not admin.site.is_registered(model):
         admin.site.register(model, model_admin)
 
 
