@@ -98,8 +98,8 @@ class Member:
 
     def __init__(self, projection):
         positions = projection.store.begin(PARTITIONS)
-        commits = OffsetCommits(positions)
         overlap = Overlap("", "group", projection.store, positions)
+        commits = OffsetCommits(positions, overlap.last_records)
         self.progress = ReadingProgress(projection, positions, overlap, commits)
         self.dead_letters = []
         failed = FailedRecords(projection, positions, commits, Retries(RetryPolicy(delays=())), self, overlap=overlap)

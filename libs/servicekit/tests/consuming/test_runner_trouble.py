@@ -253,7 +253,7 @@ def test_a_log_that_ends_before_the_position_is_read_from_its_beginning(kafka, t
 
 
 def test_rejected_commit_is_repeated_for_partitions_that_are_still_assigned(topic) -> None:
-    commits = OffsetCommits({(topic, 0): 5})
+    commits = OffsetCommits({(topic, 0): 5}, {})
     refusal = KafkaError(KafkaError.REBALANCE_IN_PROGRESS)
     commits.on_commit(refusal, [TopicPartition(topic, 0, 5), TopicPartition(topic, 1, 7)])
     assert commits._uncommitted == {(topic, 0)}
@@ -266,7 +266,7 @@ def test_only_one_asynchronous_commit_is_in_flight_and_the_next_has_the_latest_o
     """Otherwise librdkafka would queue commits while the coordinator moves, and then send them one by one."""
     sent: list[dict[int, int]] = []
     positions: dict[tuple[str, int], int] = {}
-    commits = OffsetCommits(positions)
+    commits = OffsetCommits(positions, {})
 
     class Kafka:
         def commit(self, *, offsets: list[TopicPartition], asynchronous: bool) -> None:

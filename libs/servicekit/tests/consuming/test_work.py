@@ -48,7 +48,7 @@ class Commits:
 def test_the_first_event_after_a_quiet_time_is_committed_at_once_and_later_ones_every_two_seconds(monkeypatch) -> None:
     monkeypatch.setattr("servicekit.consuming.commits.time", commits := Commits())
     positions, partition = {}, ("topic", 0)
-    offset_commits = OffsetCommits(positions)
+    offset_commits = OffsetCommits(positions, {})
     for offset, commits.now in enumerate((1000.5, 1001.0, 1001.5, 1002.0, 1002.5, 1003.9, 1004.0, 1009.3, 1009.4, 1009.5)):
         positions[partition] = offset
         offset_commits.add(partition)

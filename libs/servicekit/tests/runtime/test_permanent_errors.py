@@ -179,7 +179,7 @@ def test_a_denied_dead_letter_is_a_permanent_error() -> None:
 
 def test_a_denied_commit_is_an_error_and_one_during_a_rebalance_is_a_warning(caplog) -> None:
     for code in (KafkaError.GROUP_AUTHORIZATION_FAILED, KafkaError.REBALANCE_IN_PROGRESS):
-        OffsetCommits({}).on_commit(KafkaError(code), [TopicPartition("orders", 0)])
+        OffsetCommits({}, {}).on_commit(KafkaError(code), [TopicPartition("orders", 0)])
     assert [record.levelno for record in caplog.records] == [logging.ERROR, logging.WARNING]
 
 

@@ -2,7 +2,7 @@
 
 No consumer of ours reads these offsets: the projection's store decides where reading continues. So they may follow late, and also
 backwards, if the store was emptied, rebuilt or restored. They are committed at once after a quiet time, a seek or a rebalance,
-and otherwise at an interval (ADR 0145).
+and otherwise at an interval (ADR 0145). The metadata of each offset says which records the consumer has read.
 """
 
 import logging
@@ -12,7 +12,9 @@ from collections.abc import Iterable, Mapping
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
+from servicekit.consuming.last_records import LastRecord
 from servicekit.consuming.positions import Partition
+from servicekit.consuming.read_ranges import ReadRange
 from servicekit.runtime.outages import is_kafka_outage
 from servicekit.runtime.project import commit_interval_ms
 
@@ -24,8 +26,9 @@ EARLY_SECONDS = 0.01
 class OffsetCommits:
     """Knows which of `positions`, the next offsets of the assigned partitions, Kafka does not have yet."""
 
-    def __init__(self, positions: Mapping[Partition, int]) -> None:
+    def __init__(self, positions: Mapping[Partition, int], last_records: Mapping[Partition, LastRecord]) -> None:
         self._positions = positions
+        self._last_records = last_records
         self._interval_seconds = commit_interval_ms() / 1000
         self._uncommitted: set[Partition] = set()
         # Only one asynchronous commit may be in flight. While the coordinator moves, librdkafka would queue the commits and send
@@ -70,7 +73,7 @@ class OffsetCommits:
         # The intervals of all groups on a machine end together, so that their commits wake the brokers only once.
         intervals_passed = (now + EARLY_SECONDS) // self._interval_seconds
         self._commit_at = (intervals_passed + 1) * self._interval_seconds
-        offsets = [TopicPartition(*partition, self._positions[partition]) for partition in sorted(pending)]
+        offsets = [self._offset_of(partition) for partition in sorted(pending)]
         self._uncommitted -= pending
         try:
             if asynchronous:
@@ -80,6 +83,12 @@ class OffsetCommits:
                 consumer.commit(offsets=offsets, asynchronous=False)
         except KafkaException as error:
             self.on_commit(error.args[0], offsets)
+
+    def _offset_of(self, partition: Partition) -> TopicPartition:
+        position, last = self._positions[partition], self._last_records.get(partition)
+        if last is None or last.position != position:
+            return TopicPartition(*partition, position)
+        return TopicPartition(*partition, position, ReadRange(last.origin, position, last.seen_ms).to_metadata())
 
     def on_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
         """The client's callback with the result of a commit. Partitions whose commit has failed are committed again."""

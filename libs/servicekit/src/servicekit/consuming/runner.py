@@ -89,8 +89,8 @@ class GroupConsumer:
         dead_letters = DeadLetters(bootstrap_servers, group)
         redundant = RedundantRecords(bootstrap_servers, group) if getattr(settings, "SKIPS_REDUNDANT_EVENTS", False) else None
         positions: dict[Partition, int] = {}  # All parts read it, and only the assignment changes it.
-        self._commits = OffsetCommits(positions)
         self._overlap = overlap = Overlap(bootstrap_servers, group, store, positions)
+        self._commits = OffsetCommits(positions, overlap.last_records)
         self._progress = progress = ReadingProgress(projection, positions, overlap, self._commits)
         failed = FailedRecords(projection, positions, self._commits, Retries(retries), dead_letters, overlap=overlap)
         self._failed = failed
