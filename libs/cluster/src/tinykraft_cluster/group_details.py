@@ -1,4 +1,4 @@
-"""Queries for what only some groups need: the offsets of share groups, and whether a topic with lag is compacted."""
+"""Queries that only some groups need: the offsets of share groups, commits' metadata, and whether a topic is compacted."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -14,8 +14,15 @@ from tinykraft_wire.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsResponse,
 )
+from tinykraft_wire.protocol.messages.offset_fetch import (
+    OffsetFetchRequest,
+    OffsetFetchRequestGroup,
+    OffsetFetchRequestTopics,
+    OffsetFetchResponse,
+)
 
 from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.queries import OFFSET_FETCH_VERSION
 from tinykraft_cluster.settings import TOPIC_RESOURCE
 from tinykraft_cluster.values import TopicPartition
 
@@ -60,3 +67,18 @@ async def compaction(topics: Iterable[str], connection: Connection) -> dict[str,
         elif result.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
             compacted[result.resource_name] = None
     return compacted
+
+
+async def commit_metadata(connection: Connection, group_ids: Iterable[str], partition: TopicPartition) -> dict[str, str]:
+    """Return the metadata of each group's last commit in the partition. A group with an error is left out. Needs Kafka 3.0."""
+    topic_name, index = partition
+    topics = [OffsetFetchRequestTopics(name=topic_name, partition_indexes=[index])]
+    request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group_id, topics=topics) for group_id in group_ids])
+    response = await connection.ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION)
+    return {
+        group.group_id: commit.metadata or ""
+        for group in response.groups
+        for topic in group.topics
+        for commit in topic.partitions
+        if group.error_code == commit.error_code == ErrorCode.NONE
+    }
