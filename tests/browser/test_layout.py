@@ -148,4 +148,4 @@ def test_post_page_shows_the_steps_of_its_event_through_the_services(visitor: Ne
     steps = user.page.locator(".way-steps li.icon-circle-check")
     # "Saved", "published", "replicated", and then the four consumer groups.
     expect(steps.locator("b")).to_contain_text(["저장", "발행", "복제", "notification", "popular", "read-view", "search"])
-    expect(steps.nth(1)).to_contain_text(re.compile(r"article-topic-\d, 오프셋 \d+[\d,]+ m?s"))
+    expect(steps.nth(1)).to_contain_text(re.compile(r"article-topic-\d, 오프셋 [\d,]+\s*≥\s[\d,]+ m?s"))

@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from page_visitor import guest, join, pytest_generate_tests
+from servicekit.consuming.read_ranges import ReadRange
 from servicekit.envelope import Envelope, encode
 from tinykraft.testing import BrokerThread
 from tinykraft_cluster.snapshots import take_snapshot
@@ -34,10 +35,11 @@ class Log:
         assert self._producer.flush(30) == 0
         return offsets[0]
 
-    def commit(self, group: str, topic: str, offset: int) -> None:
-        """Commit an offset for a group."""
+    def commit(self, group: str, topic: str, offset: int, read_from: int | None = None) -> None:
+        """Commit an offset for a group. With `read_from`, do so as a worker that has read from that offset on."""
+        metadata = "" if read_from is None else ReadRange(read_from, offset, int(time.time() * 1000) + 1).to_metadata()
         consumer = Consumer({"bootstrap.servers": self.bootstrap_servers, "group.id": group})
-        consumer.commit(offsets=[TopicPartition(topic, 0, offset)], asynchronous=False)
+        consumer.commit(offsets=[TopicPartition(topic, 0, offset, metadata)], asynchronous=False)
         consumer.close()
 
 

@@ -87,7 +87,7 @@ def test_status_line_names_the_down_broker_and_how_fast_leaders_moved() -> None:
         snapshot = next_snapshot(snapshot, 1200, cluster(None, (2,)))
         assert trouble(snapshot) == "Broker 1 is down. 4 partitions have no leader."
         snapshot = next_snapshot(snapshot, 1400, cluster(2, (2,)))
-        assert trouble(snapshot) == "Broker 1 is down. 4 partitions had a new leader within 0.3 s."
+        assert trouble(snapshot) == "Broker 1 is down. 4 partitions had a new leader within 0.3 s after the console noticed this."
         assert trouble(next_snapshot(snapshot, 1500, None)) == "No broker is responding. This is the cluster as of 09:00:01 KST."
 
 

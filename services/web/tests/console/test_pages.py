@@ -24,7 +24,7 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
-from board_web.console import brokers, dead_letters, journey_pages, snapshots
+from board_web.console import brokers, dead_letters, journey_evidence, snapshots
 from board_web.console.models import Decision
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -202,10 +202,12 @@ def test_journey_shows_when_a_group_read_the_post(
     offset = log.write("article-topic", History(article["id"]).create())
     log.commit("a-reader", "article-topic", offset)
     before_commit = snapshots.shown(HttpRequest())
-    log.commit("a-reader", "article-topic", offset + 1)
-    after_commit = replace(snapshots.shown(HttpRequest()), at_ms=before_commit.at_ms + 1)
+    log.commit("a-reader", "article-topic", offset + 1, read_from=0)
+    after_reset = replace(snapshots.shown(HttpRequest()), at_ms=before_commit.at_ms + 1)
+    group = replace(after_reset.cluster.groups["a-reader"], members=(Member("worker-1", "worker", "/127.0.0.1"),))
+    after_commit = replace(after_reset, cluster=replace(after_reset.cluster, groups={"a-reader": group}))
     # The two snapshots are 1 ms apart, so the search must be that precise.
-    monkeypatch.setattr(journey_pages, "PRECISION_MS", 1)
+    monkeypatch.setattr(journey_evidence, "PRECISION_MS", 1)
     path = f"/console/journey/{article['id']}"
     time_markup = "<b>a-reader 그룹</b> <time"
     # If even the oldest snapshot has the commit, the time is unknown.
@@ -214,6 +216,9 @@ def test_journey_shows_when_a_group_read_the_post(
     # If a minute lies between the two snapshots, the time is too uncertain to be shown.
     minute_earlier = replace(before_commit, at_ms=before_commit.at_ms - 60_000)
     monkeypatch.setattr(snapshots, "past", lambda at_ms: minute_earlier if at_ms < after_commit.at_ms else after_commit)
+    assert time_markup not in guest.get(path).html
+    # If the group had no members, the snapshots may show a reset, and not the commit.
+    monkeypatch.setattr(snapshots, "past", lambda at_ms: before_commit if at_ms < after_reset.at_ms else after_reset)
     assert time_markup not in guest.get(path).html
     # If the two snapshots are adjacent, the time is shown.
     monkeypatch.setattr(snapshots, "past", lambda at_ms: before_commit if at_ms < after_commit.at_ms else after_commit)
@@ -232,11 +237,11 @@ def test_journey_follows_a_post_from_the_outbox_to_the_consumer_groups(log: Any,
     offset = log.write("article-topic", History(article["id"]).create())
     log.commit("a-reader", "article-topic", offset)
     unread_page = guest.get(path)
-    log.commit("a-reader", "article-topic", offset + 1)
+    log.commit("a-reader", "article-topic", offset + 1, read_from=0)
     read_page = guest.get(path)
-    assert f"article-topic-0, 오프셋 {offset}" in unread_page.text and "컨슈머가 시작되면" not in read_page.text
-    # Korean: "offset", "when a consumer starts", "the group has no consumer", "consumed"
-    assert "그룹에는 읽는 컨슈머가 없습니다" in unread_page.text and "읽음" not in unread_page.text
+    assert f"article-topic-0, 오프셋 {offset}" in unread_page.text and "지나지 않았습니다" not in read_page.text
+    # Korean: "offset", "is not past", "the group has no members", "consumed"
+    assert "그룹에는 멤버가 없습니다" in unread_page.text and "읽음" not in unread_page.text
     assert "읽음" in read_page.text
     assert f", 오프셋 {offset}" not in unsent_page.text
 
@@ -279,7 +284,7 @@ def test_journey_shows_durations_only_from_a_measured_time_of_saving(
     offset = log.write("article-topic", History(article["id"]).create())
     page = guest.get(f"/console/journey/{article['id']}?steps")
     assert f"첫 이벤트: article-topic-0, 오프셋 {offset}" in page.text  # Korean: "first event", "offset"
-    assert bool(re.search(r'class="elapsed">\d', page.html)) == has_durations
+    assert bool(re.search(r'class="elapsed">\s*\d', page.html)) == has_durations
 
 
 def test_journey_says_when_the_records_partition_has_no_leader(

@@ -173,7 +173,7 @@ def test_arguments_of_tasks_are_withheld_from_staff_too(staff: Visitor, log: Any
 def test_the_trace_follows_a_dead_letter(staff: Visitor, log: Any, services: BoardServices) -> None:
     article = services.article(at=datetime.now(UTC))
     offset = log.write("article-topic", History(article["id"]).create())
-    log.commit("read-view", "article-topic", offset + 1)
+    log.commit("read-view", "article-topic", offset + 1, read_from=0)
 
     def fail(failed_offset: int, **more: str) -> str:
         headers = {"dlt.partition": "0", "dlt.offset": str(failed_offset), **more}

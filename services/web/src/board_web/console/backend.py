@@ -107,8 +107,8 @@ class Backend(ABC):
         """Return whether the topic's records may contain the arguments of Celery tasks."""
 
     @abstractmethod
-    def dead_letter_counts(self, cluster: Cluster) -> Mapping[str, int]:
-        """Count the open dead letters of each group."""
+    def dead_letter_counts(self, cluster: Cluster, past_ms: int | None) -> Mapping[str, int]:
+        """Count the open dead letters of each group. For a snapshot of the past, `past_ms` is its time."""
 
     @abstractmethod
     def record_context(self, cluster: Cluster, partition: Partition, record: Record) -> dict[str, Any]:

@@ -90,8 +90,8 @@ class BoardBackend(Backend):
     def has_tasks(self, topic: str) -> bool:
         return queues.has_tasks(topic)
 
-    def dead_letter_counts(self, cluster: Cluster) -> Mapping[str, int]:
-        return dead_letters.counts(cluster)
+    def dead_letter_counts(self, cluster: Cluster, past_ms: int | None) -> Mapping[str, int]:
+        return dead_letters.counts(cluster, past_ms)
 
     def record_context(self, cluster: Cluster, partition: Partition, record: Record) -> dict[str, Any]:
         if not partition.topic.endswith(dead_letters.SUFFIX):

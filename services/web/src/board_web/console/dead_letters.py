@@ -85,10 +85,10 @@ class _PartitionDeadLetters:
         return next(offset for offset in reversed(self.offsets) if offset not in self.decided)
 
 
-def counts(cluster: Cluster) -> dict[str, int]:
-    """Count the open dead letters of each group."""
+def counts(cluster: Cluster, past_ms: int | None = None) -> dict[str, int]:
+    """Count the open dead letters of each group. For a snapshot of the past, `past_ms` is its time."""
     count_by_group = Counter[str]()
-    for backlog in _open_partitions(cluster):
+    for backlog in _open_partitions(cluster, past_ms):
         count_by_group[group_of(backlog.partition.topic, cluster.groups)] += len(backlog.offsets) - len(backlog.decided)
     return dict(count_by_group)
 
@@ -98,7 +98,7 @@ def are_counted(cluster: Cluster) -> bool:
     return all(partition.log_end is not None for partition in cluster.partitions.values() if partition.topic.endswith(SUFFIX))
 
 
-def _open_partitions(cluster: Cluster) -> list[_PartitionDeadLetters]:
+def _open_partitions(cluster: Cluster, past_ms: int | None = None) -> list[_PartitionDeadLetters]:
     """Return the partitions of dead letter topics that have a record without a decision."""
     logs = {}  # (topic id, partition index) -> the partition and the offsets that it still has.
     for partition in cluster.partitions.values():
@@ -108,6 +108,8 @@ def _open_partitions(cluster: Cluster) -> list[_PartitionDeadLetters]:
     times = defaultdict[tuple[str, int], dict[int, datetime]](dict)  # For the same keys: offset -> the time of its decision.
     if logs:
         decisions = Decision.objects.filter(topic_id__in={topic_id for topic_id, _ in logs})
+        if past_ms is not None:
+            decisions = decisions.filter(at__lte=_time(past_ms))
         for topic_id, index, offset, at in decisions.values_list("topic_id", "partition", "offset", "at"):
             if (topic_id, index) in logs and offset in logs[topic_id, index][1]:  # Ignore deleted records.
                 times[topic_id, index][offset] = at

@@ -183,7 +183,10 @@ def _leaderless(cluster: Cluster) -> list[str]:
 
 
 def _failover(snapshot: Snapshot, node_id: int) -> list[str]:
-    """Describe how quickly other brokers took over a stopped broker's partitions, if the snapshots recorded that."""
+    """Describe how quickly other brokers took over a stopped broker's partitions, if the snapshots recorded that.
+
+    The time counts from the snapshot that showed the stop. That can be seconds after the stop itself, as when a broker hangs.
+    """
     stop_times = [entry.at_ms for entry in snapshot.recent_changes if entry.change == BrokerStopped(node_id)]
     moves = [
         entry
@@ -200,8 +203,8 @@ def _failover(snapshot: Snapshot, node_id: int) -> list[str]:
     count = sum(move.count for move in moves)
     seconds = max(0.1, (moves[-1].at_ms - stop_times[-1]) / 1000)  # Never show "0.0 s".
     text = ngettext(
-        "%(count)s partition had a new leader within %(seconds)s s.",
-        "%(count)s partitions had a new leader within %(seconds)s s.",
+        "%(count)s partition had a new leader within %(seconds)s s after the console noticed this.",
+        "%(count)s partitions had a new leader within %(seconds)s s after the console noticed this.",
         count,
     )
     return [text % {"count": count, "seconds": f"{seconds:.1f}"}]

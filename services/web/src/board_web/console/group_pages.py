@@ -58,7 +58,7 @@ def _summary(watched: WatchedGroup, letters: int) -> Summary:
 def show_all(request: HttpRequest) -> HttpResponse:
     """List the groups, worst first, or with `?group=` those whose names contain that text."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("group", "").strip()
-    counts = backend().dead_letter_counts(snapshot.cluster)
+    counts = backend().dead_letter_counts(snapshot.cluster, snapshots.past_ms(request, snapshot))
     poll = poll_of(snapshot)
     found = [watched for watched in poll.groups if wanted.lower() in watched.group.group_id.lower()]
     found.sort(key=lambda watched: (-watched.progress.rank, watched.group.type == SHARE))
@@ -100,7 +100,7 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         context |= {"members": members, "more_members": len(details.members) - len(members)}
         return render(request, "console/share_group.html", context)
     context |= {
-        "letters": backend().dead_letter_counts(snapshot.cluster).get(group, 0),
+        "letters": backend().dead_letter_counts(snapshot.cluster, snapshots.past_ms(request, snapshot)).get(group, 0),
         "knows_letters": snapshot.is_current and dead_letters.are_counted(snapshot.cluster),
         "partition_names": tuple(partition_name(position.topic, position.partition) for position in positions),
         "ranges": RANGES_SECONDS,

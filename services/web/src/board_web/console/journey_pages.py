@@ -1,15 +1,14 @@
 """Console page that traces a new post: database commit, outbox, Kafka partition, and then every consumer group.
 
 The outbox is the table in which the article service stores its events until its relay thread sends them to Kafka. Snapshots are
-the states of the cluster that the console has polled in the last ten minutes. They show when each group passed the record.
+the states of the cluster that the console has polled in the last ten minutes. A step says only what `journey_evidence` supports.
 """
 
 import json
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
-from functools import lru_cache
 from http import HTTPStatus
 
 from board_events import article as article_types
@@ -20,16 +19,15 @@ from django.shortcuts import render
 from servicekit.outbox.partition_history import HISTORY_TOPIC, Period, parse_period, partition_of
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.records import offset_at, since
-from tinykraft_cluster.values import Cluster, Partition, Position, TopicPartition
+from tinykraft_cluster.values import Cluster, Partition
 from tinykraft_wire.record.records import Record
 
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
 from board_web.clients.schemas import Article, Outbox, OutboxEvent
-from board_web.console import failures, snapshots
+from board_web.console import failures, journey_evidence, snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_leader
-from board_web.console.snapshot_store import HELD_MS
 from board_web.console.snapshots import Snapshot
 from board_web.ui import people
 from board_web.ui.signed_in import user_of
@@ -38,14 +36,11 @@ from board_web.ui.signed_in import user_of
 SKEW_MS = 1000
 # The outbox prunes old events. So its oldest event of a post counts as the creation only within this time of that creation.
 CREATION_MS = 60_000
-# The precision of the binary search over snapshots, of which there are two a second.
-PRECISION_MS = 250
-CACHE_ENTRIES = 2048
 
 
 @dataclass(frozen=True)
 class Step:
-    """One step of the trace. `name` and `why` are codes for the template. `is_done` is None if it is no longer known."""
+    """One step of the trace. `name` and `why` are codes for the template. `is_done` is None if it is not known."""
 
     name: str
     is_done: bool | None
@@ -54,6 +49,7 @@ class Step:
     group: str = ""
     lag: int | None = None
     failure: failures.Failure | None = None
+    isr: journey_evidence.SeenIsr | None = None
 
 
 @readable  # Admits whoever may read the console, the pages about the Kafka cluster.
@@ -71,21 +67,23 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     snapshot = snapshots.shown(request)
     outbox = part_or_none(outbox_future)  # None if the article service is down or slow.
     # `?at=` selects a past snapshot for the groups. The record is still read from the current leader, so get the newest one too.
-    newest = (snapshots.past(int(time.time() * 1000)) if "at" in request.GET else None) or snapshot
+    is_past = "at" in request.GET
+    newest = (snapshots.past(int(time.time() * 1000)) if is_past else None) or snapshot
     partition = _partition(newest.cluster, article_id)
     creation = _creation(article, outbox)
     records = None
     if partition is not None:
         starts_ms = _search_starts(creation, outbox)
         records = ask_leader(newest.cluster, partition, lambda connection: _find(connection, partition, article_id, starts_ms))
-    steps = list(_steps(snapshot.cluster, partition, article, creation, records))
+    steps = [Step("written", is_done=True, at_ms=_saved_ms(article, creation, records))]
     if partition is not None and records:
-        # A group also commits the offset of a record that it could not handle, so only its dead letters tell the difference.
-        groups = [step.group for step in steps if step.group and step.is_done]
-        failure_by_group = failures.find(newest.cluster, partition, records[0], groups, snapshot.at_ms)
-        steps = [replace(step, failure=failure_by_group.get(step.group)) for step in steps]
+        steps += _steps_in_the_log(partition, creation, records[0])
+        steps += _group_steps(snapshot, newest.cluster, partition, records[0], is_past=is_past)
+    else:
+        steps.append(_step_without_record(newest, partition, creation, was_searched=records is not None))
     context = {
         "snapshot": snapshot,
+        "is_past": is_past,
         "article": article,
         "partition": partition,
         "record": records[0] if records else None,
@@ -153,31 +151,50 @@ def _type(record: Record) -> object:
     return event.get("type") if isinstance(event, dict) else None
 
 
-def _steps(
-    cluster: Cluster, partition: Partition | None, article: Article, creation: OutboxEvent, records: tuple[Record, ...] | None
-) -> Iterator[Step]:
-    """Yield the steps up to the one at which the event is waiting. `records` is from `_find`, or None if no leader answers."""
-    yield Step("written", is_done=True, at_ms=_saved_ms(article, creation, records))
-    if not records:
-        if creation.get("is_forgotten") or creation["sent_at"]:
-            # The event was sent. Either no broker responded, a purge or restore has replaced the record, or it is out of reach.
-            why_missing = "cut" if partition is not None and partition.log_start else ""  # "cut": the log's start was deleted.
-            yield Step("sent", is_done=None, why="no-answer" if records is None else why_missing)
-        else:
-            yield Step("sent", is_done=False, why=_why_unsent(partition))
-        return
-    record = records[0]
+def _step_without_record(snapshot: Snapshot, partition: Partition | None, creation: OutboxEvent, *, was_searched: bool) -> Step:
+    """Return the last step of an event whose record was not found."""
+    has_no_leader = snapshot.is_current and partition is not None and partition.leader is None
+    if not creation.get("is_forgotten") and not creation["sent_at"]:
+        return Step("sent", is_done=False, why="no-leader" if has_no_leader else "not-acknowledged")
+    if not was_searched:
+        return Step("sent", is_done=None, why="unreadable" if has_no_leader else "no-answer")
+    is_cut = partition is not None and bool(partition.log_start)
+    return Step("sent", is_done=None, why="cut" if is_cut else "")
+
+
+def _steps_in_the_log(partition: Partition, creation: OutboxEvent, record: Record) -> Iterator[Step]:
+    # The producer sets the timestamp when it takes the record, which in an outage is long before a broker has it.
     yield Step("sent", is_done=True, at_ms=record.timestamp)
     # Consumers see only records that the whole ISR has, so a record that was found is replicated.
-    yield Step("replicated", is_done=True, at_ms=_ms(creation["sent_at"]) if creation["sent_at"] else None)
-    assert partition is not None
-    for name, group in cluster.groups.items():
-        position = _position(cluster, name, (partition.topic, partition.index))
-        if position is not None and position.committed is not None:
-            is_done = position.committed > record.offset
-            why = "" if is_done else ("stopped" if group.member_count == 0 else "behind")
-            at_ms = _read_ms(name, (partition.topic, partition.index), record.offset, record.timestamp) if is_done else None
-            yield Step("group", is_done=is_done, at_ms=at_ms, why=why, group=name, lag=position.lag)
+    acknowledged_ms = _ms(creation["sent_at"]) if creation["sent_at"] else None
+    isr = journey_evidence.isr_seen((partition.topic, partition.index), record, acknowledged_ms) if acknowledged_ms else None
+    yield Step("replicated", is_done=True, at_ms=acknowledged_ms, isr=isr)
+
+
+def _group_steps(snapshot: Snapshot, present: Cluster, partition: Partition, record: Record, *, is_past: bool) -> Iterator[Step]:
+    """Yield a step for each group that has a committed offset in the partition, as of the snapshot."""
+    address = partition.topic, partition.index
+    found = (journey_evidence.position_of(snapshot.cluster, name, address) for name in snapshot.cluster.groups)
+    positions = [position for position in found if position is not None and position.committed is not None]
+    passed = [position.group for position in positions if (position.committed or 0) > record.offset]
+    # A group also commits the offset of a record that it could not handle, so only its dead letters tell the difference.
+    failure_by_group = failures.find(present, partition, record, passed, snapshot.at_ms)
+    has_read = journey_evidence.confirmed_reads(present, passed, address, record)
+    for position in positions:
+        name = position.group
+        if name not in passed:
+            # The lag is unknown if the group's state is out of date.
+            is_stopped = position.lag is not None and snapshot.cluster.groups[name].member_count == 0
+            yield Step("group", is_done=False, why="stopped" if is_stopped else "", group=name, lag=position.lag)
+            continue
+        at_ms = journey_evidence.commit_seen_ms(name, address, record) if has_read.get(name) else None
+        # The group's confirmation is of the present, so in the past it counts only from the commit that the console saw.
+        is_confirmed = (at_ms is not None and at_ms <= snapshot.at_ms) if is_past else has_read.get(name)
+        failure = failure_by_group.get(name)
+        if is_confirmed:
+            yield Step("group", is_done=True, at_ms=at_ms, group=name, failure=failure)
+        else:
+            yield Step("group", is_done=None, why="" if name in has_read else "unasked", group=name, failure=failure)
 
 
 def _saved_ms(article: Article, creation: OutboxEvent, records: tuple[Record, ...] | None) -> int | None:
@@ -194,47 +211,3 @@ def _saved_ms(article: Article, creation: OutboxEvent, records: tuple[Record, ..
         return None
     is_confirmed = abs(measured_ms - _ms(article["created_at"])) <= SKEW_MS
     return saved_ms if is_confirmed else None
-
-
-def _position(cluster: Cluster, group: str, partition: TopicPartition) -> Position | None:
-    positions = cluster.groups[group].positions if group in cluster.groups else ()
-    return next((position for position in positions if (position.topic, position.partition) == partition), None)
-
-
-def _read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int | None:
-    """Return the time of the first snapshot in which the group had consumed the record, or None if that is unknown."""
-    try:
-        return _first_read_ms(group, partition, offset, written_ms)
-    except LookupError:
-        return None
-
-
-@lru_cache(CACHE_ENTRIES)
-def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int:
-    """Find the time for `_read_ms` by binary search. Raises LookupError, which is not cached, if no snapshot shows it.
-
-    The result is cached because a search decodes a dozen snapshots, and open pages repeat it.
-    """
-
-    def is_unread(snapshot: Snapshot) -> bool:
-        position = _position(snapshot.cluster, group, partition)
-        return position is not None and (position.committed or 0) <= offset
-
-    last_unread, first_read = snapshots.past(written_ms), None
-    if last_unread is None or not is_unread(last_unread):
-        raise LookupError
-    begin_ms, end_ms = written_ms, int(time.time() * 1000)
-    while end_ms - begin_ms > PRECISION_MS:
-        middle_ms = (begin_ms + end_ms) // 2
-        snapshot = snapshots.past(middle_ms)
-        if snapshot is not None and is_unread(snapshot):
-            last_unread, begin_ms = snapshot, middle_ms
-        else:
-            first_read, end_ms = snapshot, middle_ms
-    if first_read is None or first_read.at_ms - last_unread.at_ms > HELD_MS:  # A gap in the snapshots makes the time uncertain.
-        raise LookupError
-    return first_read.at_ms
-
-
-def _why_unsent(partition: Partition | None) -> str:
-    return "no-leader" if partition is None or partition.leader is None else "not-acknowledged"

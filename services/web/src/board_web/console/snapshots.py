@@ -120,6 +120,11 @@ def shown(request: HttpRequest) -> Snapshot:
     return replace(snapshot, cluster=replace(snapshot.cluster, groups=groups, share_groups=share_groups))
 
 
+def past_ms(request: HttpRequest, snapshot: Snapshot) -> int | None:
+    """Return the time of the page's snapshot if `?at=` has selected it, or None if the page shows the present."""
+    return snapshot.at_ms if "at" in request.GET else None
+
+
 def past(at_ms: int) -> Snapshot | None:
     """Return the snapshot at this time, or else the oldest one. Return None if there is none."""
     try:

@@ -26,7 +26,7 @@ def show_map(request: HttpRequest) -> HttpResponse:
         "wanted": wanted,
         "topics": topics,
         "is_missing": bool(wanted) and not any(topic in topics for topic, _ in snapshot.cluster.partitions),
-        "past_ms": snapshot.at_ms if "at" in request.GET else None,  # `?at=` selects an earlier snapshot of the cluster.
+        "past_ms": snapshots.past_ms(request, snapshot),
         "summary": descriptions.summary(snapshot.cluster, is_current=snapshot.is_current),
         "controllers": maps.controllers(snapshot.cluster),
         "trouble": descriptions.trouble(snapshot),  # A sentence about the most serious problem, or empty.

@@ -75,7 +75,7 @@ class StandaloneBackend(Backend):
     def has_tasks(self, topic: str) -> bool:
         return False
 
-    def dead_letter_counts(self, cluster: Cluster) -> Mapping[str, int]:
+    def dead_letter_counts(self, cluster: Cluster, past_ms: int | None) -> Mapping[str, int]:
         """Only a board knows which of them are open."""
         return {}
 
