@@ -51,12 +51,12 @@ class FakeView(ClusterView):
         super().__init__("127.0.0.1:1", report, TOPIC)
         self.snapshots = list(snapshots)
 
-    def snapshot(self) -> Cluster:
+    def _whole_snapshot(self) -> Cluster:
         return self.snapshots.pop(0) if len(self.snapshots) > 1 else self.snapshots[0]
 
     def poll_until(self, predicate: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
         while not predicate(found := self.report_changes()):
-            if len(self.snapshots) == 1 and found is self.snapshots[0]:
+            if len(self.snapshots) == 1 and found == self.snapshots[0]:
                 return None
         return found
 

@@ -91,21 +91,21 @@ def test_no_majority_chooses_its_answer_from_refused_waiting_and_lost_posts(
     assert drill.done == ["kill 2", "start", "suspend 1, 2", "resume"]
 
 
-@pytest.mark.parametrize("taking", [set(), {"usual", "strict"}])
+@pytest.mark.parametrize("taking", [set(), {"usual", playground.STRICT}])
 def test_no_majority_does_not_hold_unless_min_isr_decides_the_writes(taking: set[str], monkeypatch: pytest.MonkeyPatch) -> None:
     outcome = brokers.no_majority(with_playgrounds(monkeypatch, FakePosting(waiting=5), taking))
     assert (outcome.answer, outcome.holds) == (brokers.EVENTS_WAIT, False)
 
 
 def with_playgrounds(monkeypatch: pytest.MonkeyPatch, posting: FakePosting, taking: set[str]) -> FakeDrill:
-    """Return a drill with two fake practice topics: "usual" has min.insync.replicas=2, and "strict" has 3.
+    """Return a drill with two fake practice topics: "usual" has min.insync.replicas=2, and STRICT has 3.
 
     `taking` has the topics that accept a record while broker 2 is down.
     """
     monkeypatch.setattr(playground, "ensure", lambda servers, replicas: "usual")
-    monkeypatch.setattr(playground, "ensure_strict", lambda servers: "strict")
+    monkeypatch.setattr(playground, "ensure_strict", lambda servers: playground.STRICT)
     monkeypatch.setattr(brokers, "has_enough_replicas", lambda servers, topic: topic in taking)
-    return FakeDrill(snapshot(1, topics=["strict"]), snapshot(1, (1, 3)), snapshot(1), posting=posting)
+    return FakeDrill(snapshot(1, topics=[playground.STRICT]), snapshot(1, (1, 3)), snapshot(1), posting=posting)
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from board_cli.errors import CliError
 from board_cli.services import BUILT_IN_GROUPS
 from board_lessons.text import Text
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC, NoResponse
-from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum
+from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum
 
 ALL = (1, 2, 3)
 PARTITION = ("article-topic", 0)
@@ -52,7 +52,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch, reported: list[str]) -> ClusterView
 def show(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, *snapshots: Cluster) -> None:
     """Make the view return these snapshots in order, and then repeat the last one."""
     left: Iterator[Cluster] = iter(snapshots)
-    monkeypatch.setattr(cluster, "snapshot", lambda: next(left, snapshots[-1]))
+    monkeypatch.setattr(cluster, "_whole_snapshot", lambda: next(left, snapshots[-1]))
 
 
 def test_only_changes_between_snapshots_are_reported(
@@ -182,6 +182,22 @@ def test_snapshot_has_only_the_boards_and_the_internal_topics(cluster: ClusterVi
     assert cluster.snapshot() == seen(ALL, ours)
 
 
+def test_isr_changes_count_the_partitions_of_all_topics_as_the_console_does(
+    cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, reported: list[str]
+) -> None:
+    keys = PARTITION, ("article-topic.popular.dlt", 0), ("of-somebody-else", 0)
+    script_snapshots(monkeypatch, seen(ALL, dict.fromkeys(keys, IN_SYNC)), seen(ALL, dict.fromkeys(keys, (1, (1, 3)))))
+    cluster.report_changes()
+    assert cluster.report_changes().partitions.keys() == {PARTITION}
+    assert reported == ["broker 2 left the ISR (partitions: 3)"]
+
+
+def test_a_group_that_was_reset_past_a_record_has_not_read_it(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
+    reset = Group("popular", "Empty", 1, (), (Position("popular", *PARTITION, 10, 10),))
+    script_snapshots(monkeypatch, Cluster(groups={"popular": reset}))
+    assert cluster.readers_of(PARTITION, 9) == set()
+
+
 def test_snapshot_is_empty_if_no_broker_responds(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
     script_snapshots(monkeypatch, None)
     assert cluster.snapshot() == SILENT
@@ -194,7 +210,7 @@ def behind(lag: int, committed: int = 10) -> Cluster:
         Position("popular", "article-topic", 1, None, 0),
     )
     groups = {name: Group(name, "Stable", 1) for name in BUILT_IN_GROUPS} | {
-        "popular": Group("popular", "Stable", 1, (), positions)
+        "popular": Group("popular", "Stable", 1, (Member("worker-1", "worker", "/127.0.0.1"),), positions)
     }
     partitions = {PARTITION: Partition(*PARTITION, 1, 0, ALL, ALL, log_end=committed + lag)}
     return Cluster(partitions=partitions, groups=groups, groups_complete=True)
@@ -207,7 +223,7 @@ def test_lag_is_reported_at_each_change_until_it_is_zero(
     script_snapshots(monkeypatch, behind(20), behind(20), None, behind(25), behind(9, committed=23), behind(6, committed=31))
     cluster.watch_lag(30)
     # The log ended at 30 at the start, so 7 records are left at offset 23, and none at 31.
-    assert reported == ["records that the groups have not read yet: 20", "records that the groups have not read yet: 7"]
+    assert reported == [f"records that the groups have not committed yet: {lag}" for lag in (20, 7)]
 
 
 @pytest.mark.parametrize("found", [behind(3), None])

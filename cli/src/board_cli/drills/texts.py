@@ -27,7 +27,9 @@ JOINED_ISR = Text(
 LOOK = Text(
     "살펴볼 수 있도록 {seconds:.0f}초 동안 이대로 둡니다", "waiting for {seconds:.0f} s, so that you can look at this state"
 )
-LAG = Text("컨슈머 그룹들이 아직 읽지 않은 레코드가 {lag}개 있습니다", "records that the groups have not read yet: {lag}")
+LAG = Text(
+    "컨슈머 그룹들이 아직 커밋하지 않은 레코드가 {lag}개 있습니다", "records that the groups have not committed yet: {lag}"
+)
 IN_SYNC = Text("모든 복제본이 동기화되어 있습니다", "every replica is in sync")
 BACK = Text(
     "모든 복제본이 동기화되었고, 컨슈머 그룹들도 밀린 레코드를 다 읽었습니다",
@@ -116,7 +118,8 @@ STILL_RUNNING = Text("훈련이 진행 중입니다", "the drill is still runnin
 # Consumers.
 POSTS_TAKEN = Text("글 {taken}개가 저장되고 {refused}개가 거절되었습니다", "{taken} posts were accepted, and {refused} refused")
 GROUP_LAG = Text(
-    "{group} 그룹이 아직 읽지 않은 레코드(랙)는 {lag}개입니다", "records that the group {group} has not read yet (its lag): {lag}"
+    "{group} 그룹이 아직 커밋하지 않은 레코드(랙)는 {lag}개입니다",
+    "records that the group {group} has not committed yet (its lag): {lag}",
 )
 GROUP_HAS_READ_POSTS = Text("{group} 그룹이 그 글 중 {count}개를 읽었습니다", "the group {group} has read {count} of these posts")
 GROUP_STANDS = Text(

@@ -42,24 +42,21 @@ class ClusterView:
 
     def snapshot(self) -> Cluster:
         """Return a snapshot with only the topics in SHOWN. It is empty if no broker responds."""
-        snapshot = self._snapshot_of(self._bootstrap_servers)
-        self.on_snapshot(snapshot)
-        return snapshot
+        return _only_shown(self._whole_snapshot())
 
     def all_brokers_agree(self, predicate: Callable[[Cluster], bool]) -> bool:
         """Return whether the predicate holds for each responding broker's snapshot. A resumed broker may have stale metadata."""
-        return all(predicate(seen) for seen in map(self._snapshot_of, self._bootstrap_servers.split(",")) if seen.brokers)
+        snapshots = map(_snapshot_of, self._bootstrap_servers.split(","))
+        return all(predicate(_only_shown(snapshot)) for snapshot in snapshots if snapshot.brokers)
 
-    def _snapshot_of(self, servers: str) -> Cluster:
-        try:
-            snapshot = asyncio.run(take_snapshot(servers, with_seconds=False, security=kafka_clients.security(servers)))
-        except NoResponse:
-            return Cluster()
-        partitions = {key: partition for key, partition in snapshot.partitions.items() if partition.topic in SHOWN}
-        return replace(snapshot, partitions=partitions)
+    def _whole_snapshot(self) -> Cluster:
+        snapshot = _snapshot_of(self._bootstrap_servers)
+        self.on_snapshot(_only_shown(snapshot))
+        return snapshot
 
     def report_changes(self) -> Cluster:
-        snapshot = self.snapshot()
+        """Return what `snapshot` does. The changes are those of all topics, so that their counts agree with the console's."""
+        snapshot = self._whole_snapshot()
         if not snapshot.brokers:
             self._silences += 1
             if self._silences == MISSES_MIN:
@@ -74,7 +71,7 @@ class ClusterView:
             if self._last is not None:
                 self._report_all(changes(self._last, baseline))
             self._last = baseline
-        return snapshot
+        return _only_shown(snapshot)
 
     def _without_single_misses(self, brokers: Mapping[int, Broker]) -> dict[int, Broker]:
         """Count the misses, and return the brokers as if those had responded that are untouched and have missed too few."""
@@ -137,9 +134,13 @@ class ClusterView:
         return self._wait_for_value(lambda snapshot: lag_of(snapshot, *groups), f"the lag of {', '.join(groups)}")
 
     def readers_of(self, place: Place, offset: int) -> set[str]:
-        """Return the board's consumer groups whose committed offset is past this record."""
+        """Return the board's consumer groups that have committed past this record.
+
+        A group without members does not count, because a tool may have reset its offset.
+        """
         snapshot = self.snapshot()
-        return {group for group in BUILT_IN_GROUPS if _committed(snapshot, group).get(place, -1) > offset}
+        active = [name for name, group in snapshot.groups.items() if name in BUILT_IN_GROUPS and group.members]
+        return {name for name in active if _committed(snapshot, name).get(place, -1) > offset}
 
     def _wait_for_value(self, find: Callable[[Cluster], T | None], what: str) -> T:
         """Take snapshots until `find` returns a value. Raises CliError if it returns none in time."""
@@ -164,6 +165,18 @@ class ClusterView:
                 reported_lag = lag
                 timeout.note(lag)
         raise CliError(f"the lag of the groups has not fallen for {timeout_seconds:.0f} s; look at {PROGRAM} groups")
+
+
+def _snapshot_of(servers: str) -> Cluster:
+    try:
+        return asyncio.run(take_snapshot(servers, with_seconds=False, security=kafka_clients.security(servers)))
+    except NoResponse:
+        return Cluster()
+
+
+def _only_shown(snapshot: Cluster) -> Cluster:
+    partitions = {key: partition for key, partition in snapshot.partitions.items() if partition.topic in SHOWN}
+    return replace(snapshot, partitions=partitions)
 
 
 def has_left_isr(snapshot: Cluster, broker_id: int) -> bool:

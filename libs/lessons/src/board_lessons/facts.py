@@ -7,7 +7,7 @@ from board_lessons.text import PROGRAM, Text
 # A template for each name of a measurement.
 FACTS = {
     "log_ms": Text("토픽으로 보내기까지 {value} ms", "sent to the topic after {value} ms"),
-    "popular_ms": Text("popular가 처리하기까지 {value} ms 이내", "popular processed it within {value} ms"),
+    "popular_ms": Text("popular가 읽기까지 {value} ms 이내", "popular read it within {value} ms"),
     "read-view_ms": Text("조회용 서비스 read-view는 {value} ms 이내", "read-view, which serves the pages, within {value} ms"),
     "search_ms": Text("검색 서비스 search는 {value} ms 이내", "search within {value} ms"),
     "notification_ms": Text("알림 서비스 notification은 {value} ms 이내", "notification within {value} ms"),
