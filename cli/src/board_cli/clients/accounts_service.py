@@ -3,7 +3,7 @@
 import subprocess
 
 from board_cli.deployment.layout import Layout
-from board_cli.errors import CliError
+from board_cli.errors import CliError, cause_in
 from board_cli.services import SERVICES
 
 TIMEOUT_SECONDS = 60.0
@@ -32,6 +32,7 @@ def manage(layout: Layout, command: str, *arguments: str) -> str:
             f"a command of {service.name} did not finish within {TIMEOUT_SECONDS:.0f} s; is the machine overloaded?"
         ) from error
     if done.returncode != 0:
-        why = (done.stderr.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
-        raise CliError(why)
+        cause = cause_in(done.stderr)
+        is_refusal = "CommandError: " in done.stderr  # Such a message is about the user's input, and not about the service.
+        raise CliError(cause if is_refusal else f"{service.name}: {cause}")
     return done.stdout

@@ -5,7 +5,7 @@ import re
 import subprocess
 
 from board_cli.deployment.state import require_running
-from board_cli.errors import CliError
+from board_cli.errors import CliError, cause_in
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal, working
@@ -36,7 +36,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _why(errors: str) -> str:
-    """Extract a readable cause from the last line of a failed command's standard error."""
-    last = (errors.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
-    found = re.search(r'KafkaError\{.*?str="(.*?)"\}', last)
-    return f"no broker took the jobs: {found.group(1)}; see {PROGRAM} status" if found else last
+    """Extract a readable cause from a failed command's standard error."""
+    cause = cause_in(errors)
+    found = re.search(r'KafkaError\{.*?str="(.*?)"\}', cause)
+    return f"no broker took the jobs: {found.group(1)}; see {PROGRAM} status" if found else cause

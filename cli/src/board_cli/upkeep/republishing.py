@@ -18,7 +18,7 @@ from rich.progress import Progress
 
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.lock import Lock
-from board_cli.errors import CliError
+from board_cli.errors import CliError, cause_in
 from board_cli.installation import PROGRAM
 from board_cli.processes.parenthood import die_with_parent
 from board_cli.sample import ledger
@@ -134,9 +134,9 @@ def _in_process(
                 raise
         if process.returncode != 0:
             errors.seek(0)
-            lines = errors.read().decode(errors="replace").strip().splitlines() or [f"it ended with {process.returncode}"]
-            why = next((line for line in lines if line.startswith("CommandError: ")), lines[-1])
-            raise CliError(f"{service.name}: {with_program(why.removeprefix('CommandError: '))}")
+            output = errors.read().decode(errors="replace").strip()
+            why = cause_in(output) if output else f"it ended with {process.returncode}"
+            raise CliError(f"{service.name}: {with_program(why)}")
 
 
 def _lines(process: "subprocess.Popen[bytes]", check: Check) -> Iterator[bytes]:

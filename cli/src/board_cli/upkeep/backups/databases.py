@@ -22,7 +22,7 @@ from board_cli.deployment.current import deployment
 from board_cli.deployment.environments import python_variables
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import ProcessSpec
-from board_cli.errors import CliError
+from board_cli.errors import CliError, cause_in
 from board_cli.processes import fork_server
 from board_cli.processes.forks import ForkServer
 from board_cli.processes.launching import Forked, launch
@@ -104,8 +104,8 @@ class Database:
     def _failure(self) -> CliError:
         status = self._process.wait()
         self._errors.seek(0)
-        lines = self._errors.read().decode(errors="replace").strip().splitlines()
-        why = lines[-1].removeprefix("CommandError: ") if lines else f"its process ended with status {status}"
+        output = self._errors.read().decode(errors="replace").strip()
+        why = cause_in(output) if output else f"its process ended with status {status}"
         why = why.removeprefix("django.core.exceptions.ImproperlyConfigured: ")
         remedies = [remedy for phrase, remedy in deployment().database_remedies.items() if phrase in why]
         return CliError("; ".join([f"{self.subject}: {why}", *remedies]))
