@@ -1,6 +1,7 @@
 # The board in containers. Start it, fill it, and open http://127.0.0.1:8000:
 #   docker compose up --build --wait
 #   docker compose run --rm board seed
+# With BOARD_EXTRAS=0, only the core runs, without search and notification.
 # This needs Compose 2.26 or newer, but not 2.32.0 or 2.32.1, which silently ignore the start order (`depends_on`).
 #
 #   article --> article-topic --+--> popular
@@ -280,6 +281,7 @@ services:
     image: board/web:${COMPOSE_PROJECT_NAME}
     environment:
       <<: *pages-environment
+      BOARD_COMPOSE_EXTRAS: ${BOARD_EXTRAS:-1}
       # The mail server's address has a password, so no other service gets it.
       BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
       BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
@@ -300,6 +302,7 @@ services:
     image: board/web:${COMPOSE_PROJECT_NAME}
     environment:
       <<: *pages-environment
+      BOARD_COMPOSE_EXTRAS: ${BOARD_EXTRAS:-1}
       # The mail server's address has a password, so no other service gets it.
       BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
       BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
@@ -377,6 +380,7 @@ services:
   search:
     <<: *server
     image: board/search:${COMPOSE_PROJECT_NAME}
+    deploy: { replicas: "${BOARD_EXTRAS:-1}" }
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
       PGPASSFILE: /passwords/search/pgpass
@@ -390,6 +394,7 @@ services:
   search-worker:
     <<: *worker
     image: board/search:${COMPOSE_PROJECT_NAME}
+    deploy: { replicas: "${BOARD_EXTRAS:-1}" }
     entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment:
       DATABASE_URL: postgresql://search@postgres:5432/search
@@ -418,6 +423,7 @@ services:
   notification:
     <<: *server
     image: board/notification:${COMPOSE_PROJECT_NAME}
+    deploy: { replicas: "${BOARD_EXTRAS:-1}" }
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
       PGPASSFILE: /passwords/notification/pgpass
@@ -431,6 +437,7 @@ services:
   notification-worker:
     <<: *worker
     image: board/notification:${COMPOSE_PROJECT_NAME}
+    deploy: { replicas: "${BOARD_EXTRAS:-1}" }
     entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]
     environment:
       DATABASE_URL: postgresql://notification@postgres:5432/notification
@@ -526,6 +533,7 @@ services:
     environment: &commands-environment
       BOARD_IN_COMPOSE: "1"
       BOARD_COMMAND: docker compose run --rm board
+      BOARD_COMPOSE_EXTRAS: ${BOARD_EXTRAS:-1}
       # Only web and the commands get the keys that sign tokens and cookies, and the login for a bucket in BOARD_UPLOADS.
       TOKEN_PRIVATE_KEY_FILE: /keys/private/private.pem
       DJANGO_SECRET_KEY_FILE: /keys/private/secret

@@ -92,6 +92,15 @@ def test_broker_image_variable_changes_only_the_brokers_image(engine: None, monk
     assert after == before
 
 
+def test_the_core_has_no_replica_of_search_and_notification(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOARD_EXTRAS", "0")
+    found = yaml.safe_load(Project().run("config"))["services"]
+    absent = {name for name, container in found.items() if container.get("deploy", {}).get("replicas") == 0}
+    assert absent == {"search", "search-worker", "notification", "notification-worker"}
+    for name in ("web", "web-worker", "purge", "drills"):
+        assert found[name]["environment"]["BOARD_COMPOSE_EXTRAS"] == "0"
+
+
 def test_brokers_differ_only_in_their_ids_addresses_and_volumes(engine: None) -> None:
     project = Project()
     found = yaml.safe_load(project.run("config"))["services"]

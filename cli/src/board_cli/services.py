@@ -26,6 +26,8 @@ INSTALLED = "board_services/*/service.toml"
 # USER_PORTS are reserved for services that users add. New built-in services get their ports from 60 to 69.
 USER_PORTS: tuple[int, ...] = (8, 9, *range(30, 40))
 PORTS = tuple(sorted((0, 1, 2, 3, 4, 5, 7, *range(60, 70), *USER_PORTS)))
+# Under Docker Compose, BOARD_EXTRAS=0 turns these services off. Each has a consumer group of the same name.
+EXTRAS = ("search", "notification")
 ADVICE = "8, 9 and 30 to 39 are reserved for your own services"
 
 

@@ -25,14 +25,14 @@ from board_cli.clients.groups import wait_for_groups
 from board_cli.clients.people import log_in
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
-from board_cli.errors import CliError
+from board_cli.errors import CliError, cause_in
 from board_cli.installation import PROGRAM
 from board_cli.processes.activity import wait_for_exit
 from board_cli.sample import History, generate
 from board_cli.sample.copies import Copies
 from board_cli.sample.history import CROWD, POSTS
 from board_cli.sample.texts import names
-from board_cli.services import BUILT_IN_GROUPS, SERVICES
+from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
 from board_cli.upkeep.bulk_seed import import_copies, require_disk_space
 from board_cli.waiting import StallTimeout, wait_until
@@ -140,8 +140,7 @@ def _import_together(layout: Layout, records: dict[str, list[dict[str, Any]]]) -
                 raise CliError(f"the import of {noun} has made no progress for {IMPORT_TIMEOUT_SECONDS:.0f} s")
             if process.returncode != 0:
                 output.seek(0)
-                last_lines = output.read().decode(errors="replace").strip().splitlines()
-                raise CliError(f"{noun}: {(last_lines or ['it ended without output'])[-1]}")
+                raise CliError(f"{noun}: {cause_in(output.read().decode(errors='replace'))}")
 
 
 def wait_shown(layout: Layout, board: Board, history: History | None, show: Callable[[str], object]) -> None:
@@ -155,7 +154,7 @@ def wait_shown(layout: Layout, board: Board, history: History | None, show: Call
         show(f"sending the events to Kafka: {sum(unsent.values())} left")
     else:
         raise CliError(f"the outbox of {' and '.join(unsent)} has sent nothing {stalled}")
-    if behind := wait_for_groups(layout.bootstrap_servers, BUILT_IN_GROUPS, SHOWN_TIMEOUT_SECONDS, show):
+    if behind := wait_for_groups(layout.bootstrap_servers, layout.awaited_groups, SHOWN_TIMEOUT_SECONDS, show):
         raise CliError(f"the lag has not fallen {stalled}: {'; '.join(behind)}")
     show("waiting until read-view shows the posts")
     if history and not wait_until(lambda: _is_projected(board, history), SHOWN_TIMEOUT_SECONDS, POLL_SECONDS):

@@ -123,9 +123,9 @@ def _describe(health: Health, name: str) -> tuple[str, str | None]:
 
 def _show_containers(terminal: Terminal, layout: Layout) -> bool:
     """Print the services' health, and return whether all are ready and their databases agree with the log."""
-    healths = {service.name: process_health.at_url(f"{layout.url(service)}/readyz") for service in SERVICES.values()}
-    for name, health in healths.items():
-        terminal.say(f"{name}: {health}")
+    healths = {name: process_health.at_url(f"{url}/readyz") for name, url in layout.urls().items()}
+    for name in SERVICES:
+        terminal.say(f"{name}: {healths.get(name, 'off')}")
     faults = [fault for service in republishing.publishers() if (fault := republishing.fault(layout, service))]
     for line in faults or ["the log and the databases agree"]:
         terminal.say(line)
@@ -166,7 +166,8 @@ def _show_log(terminal: Terminal, layout: Layout) -> bool:
     except BrokerSilent as silent:
         terminal.say(f"groups: {silent}")
         return False
-    terminal.say(f"groups: total lag {sum(position.lag or 0 for position in positions)}")
+    total_lag = sum(position.lag or 0 for position in positions if position.group not in layout.services_off)
+    terminal.say(f"groups: total lag {total_lag}")
     # The history topic exists only if the board's topics have grown beyond the default number of partitions.
     needs_history = any(position.topic in TOPICS and position.partition >= partitions.DEFAULT for position in positions)
     if needs_history and (problem := partitions.problem(layout.bootstrap_servers)):

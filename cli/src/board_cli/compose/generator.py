@@ -10,10 +10,10 @@ from collections.abc import Iterable
 from textwrap import indent
 
 from board_cli import __version__
-from board_cli.deployment.containers import BROKERS_DIRECTORY, PASSWORDS, SECRETS, database_env
+from board_cli.deployment.containers import BROKERS_DIRECTORY, EXTRAS_VARIABLE, PASSWORDS, SECRETS, database_env
 from board_cli.deployment.membership import BROKERS
 from board_cli.errors import CliError
-from board_cli.services import ROOT, Service
+from board_cli.services import EXTRAS, ROOT, Service
 
 FILE = ROOT / "docker-compose.yml"
 SCALE_FILE = ROOT / "docker-compose.scale.yml"
@@ -21,6 +21,8 @@ BASE_FILE = ROOT / "deploy/compose/base.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
 END = "  # Above: written by `./board compose`.\n"
 NUMBER = "${BOARD_NUMBER:-}"  # A further board on one machine has this digit before its ports.
+# With 0, the core runs alone. It is the number of replicas, because `up` then also removes those that are running.
+EXTRAS_REPLICAS = "${BOARD_EXTRAS:-1}"
 # Drills stop and observe this service. So its server and its worker run below a parent process, as the brokers do.
 DRILLED_SERVICE = "popular"
 _SECRET_HOLDERS = ("authority", "brokers", "valkey", "admin")  # Besides the services, these have a volume of secrets.
@@ -51,6 +53,7 @@ _MAIL = """\
 BOARD_SMTP_URL: ${BOARD_SMTP_URL:-}
 BOARD_MAIL_FROM: ${BOARD_MAIL_FROM:-}
 """
+_EXTRAS = f"{EXTRAS_VARIABLE}: {EXTRAS_REPLICAS}\n"
 _CONTROL = """\
 # The pages start drills through the container `drills`. It writes the token only while drills are on.
 BOARD_CONTROL_URL: http://drills:8016
@@ -289,7 +292,7 @@ def _supporting_containers(services: list[Service]) -> str:
     values = {
         "@HOLDERS": _items(holders),
         "@SETUP": _items([f"admin-secrets:{SECRETS}:ro", *added]),
-        "@KEYS": "\n      ".join(_KEYS_AND_UPLOADS.splitlines()),
+        "@KEYS": "\n      ".join((_EXTRAS + _KEYS_AND_UPLOADS).splitlines()),
         "@DATABASES": " ".join(owner.name for owner in owners),
         "@PASSWORDS": _items(_password(owner) for owner in owners),
         "@MOUNTS": _items(f"{_password(owner)}:ro" for owner in owners),
@@ -326,6 +329,9 @@ def _container(service: Service, role: str) -> str:
         # Compose runs the image by its project's tag, which no other clone builds, and the Helm chart by this further tag.
         tags = f'tags: ["board{NUMBER}/{service.name}:{__version__}"]'
         lines.append(f"build: {{ context: ., target: service, args: {{ MEMBER: {service.name} }}, {tags} }}")
+    # The database of a service that is off is still migrated, because backups and purges include it.
+    if service.name in EXTRAS and role != "migrate":
+        lines.append(f'deploy: {{ replicas: "{EXTRAS_REPLICAS}" }}')
     if has_parent(service, role):
         lines.append("entrypoint: [python3, -IS, /opt/board/container_parent.py, python3, manage.py]")
     lines += _environment(service, role).splitlines()
@@ -343,7 +349,7 @@ def _environment(service: Service, role: str) -> str:
     if role == "keys":  # This is web's first container, so the others can refer to its anchor.
         return "environment: &pages-environment\n" + indent(variables + _KEYS_AND_UPLOADS, "  ")
     if service.keys:
-        additions = {"server": _MAIL + _CONTROL, "worker": _MAIL + _CONTROL}
+        additions = {"server": _EXTRAS + _MAIL + _CONTROL, "worker": _EXTRAS + _MAIL + _CONTROL}
         variables = "<<: *pages-environment\n" + additions.get(role, "")
     return "environment:\n" + indent(variables, "  ") if variables else ""
 

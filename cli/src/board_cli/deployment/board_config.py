@@ -10,7 +10,7 @@ from board_cli.deployment.membership import BROKERS, Membership, stored
 from board_cli.deployment.paths import DataPaths
 from board_cli.deployment.ports import HOST, PORT_BASE, PortNumbers
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, DIRECTORY, Secrets
-from board_cli.services import SERVICES, Service
+from board_cli.services import BUILT_IN_GROUPS, SERVICES, Service
 
 KAFKA_CONFIG = "BOARD_KAFKA_CONFIG"
 # The memory limit of Valkey, which holds the read models. docs/commands.md says for how many posts it is enough.
@@ -86,7 +86,18 @@ class BoardConfig:
         return f"http://{HOST}:{self.port_numbers.web_port(service)}"
 
     def urls(self) -> dict[str, str]:
-        return {service.name: self.url(service) for service in SERVICES.values()}
+        """Return the address of each service that is not off."""
+        return {name: self.url(service) for name, service in SERVICES.items() if name not in self.services_off}
+
+    @property
+    def services_off(self) -> tuple[str, ...]:
+        """The services that the operator has turned off, which is possible only under Compose. Their groups have these names."""
+        return ()
+
+    @property
+    def awaited_groups(self) -> list[str]:
+        """The consumer groups that a command waits for: the built-in ones, unless their service is off."""
+        return [group for group in BUILT_IN_GROUPS if group not in self.services_off]
 
     def ports(self) -> dict[int, str]:
         """Every port that the board needs, with the name of the process that listens on it."""

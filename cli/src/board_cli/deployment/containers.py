@@ -2,17 +2,21 @@
 
 import os
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
 from board_cli.deployment.board_config import KAFKA_CONFIG
 from board_cli.deployment.layout import Layout
+from board_cli.deployment.loopback import probe
 from board_cli.deployment.membership import BROKERS, Membership, stored
 from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.deployment.secret_paths import ADMIN
-from board_cli.services import Service
+from board_cli.services import EXTRAS, SERVICES, Service
 
 MARK = "BOARD_IN_COMPOSE"  # The variable that docker-compose.yml sets in the container that runs the commands.
 KUBERNETES_MARK = "BOARD_IN_KUBERNETES"  # The variable that the Helm chart sets there, to the name of the release.
+EXTRAS_VARIABLE = "BOARD_COMPOSE_EXTRAS"  # The variable in which docker-compose.yml passes on BOARD_EXTRAS.
+SITE_TIMEOUT_SECONDS = 5.0
 PASSWORDS = "/passwords"  # The database passwords, in a subdirectory for each service with a database.
 # The secrets of the container's service or of the operator. In the container `secrets` it has a subdirectory for each of them.
 SECRETS = "/secrets"
@@ -33,6 +37,15 @@ class ComposeLayout(Layout):
 
     def url(self, service: Service) -> str:
         return os.environ[f"{service.variable}_URL"]
+
+    @cached_property
+    def services_off(self) -> tuple[str, ...]:
+        """Web is asked first, because `docker compose run` may have other variables than `up` had."""
+        try:
+            site = probe(f"{self.url(SERVICES['web'])}/v1/site", SITE_TIMEOUT_SECONDS).json()
+            return tuple(site["services_off"])
+        except (OSError, KeyError):  # The exceptions of requests derive from OSError.
+            return EXTRAS if os.environ.get(EXTRAS_VARIABLE) == "0" else ()
 
     def client_file(self, user: str = ADMIN) -> str:
         return os.environ.get(KAFKA_CONFIG, "")

@@ -37,6 +37,7 @@ class Actions:
 
     def __init__(self, layout: Layout, stop_worker: Callable[[Service], Effect]) -> None:
         self._layout = layout
+        self._groups = [group for group, service in SERVICE_OF_GROUP.items() if service.name not in layout.services_off]
         self._stop_worker = stop_worker
         self._listed: dict[Key, Action] = {}
         self._running: dict[Key, Effect] = {}
@@ -51,7 +52,7 @@ class Actions:
             return None
         self.tick()
         try:
-            handle(_parse(request.body))
+            handle(_parse(request.body, self._groups))
         except drill_lock.Busy as busy:
             return Response(HTTPStatus.CONFLICT, {"title": str(busy)})
         except (CliError, OSError) as error:
@@ -119,7 +120,7 @@ class Actions:
             self._listed[key] = replace(action, state=state, until=time.time() + RESULT_SECONDS)
 
     def _publish(self) -> None:
-        services = {group: service.name for group, service in SERVICE_OF_GROUP.items()}
+        services = {group: SERVICE_OF_GROUP[group].name for group in self._groups}
         status = Status(services, list(self._listed.values()))
         if status != self._published:
             with contextlib.suppress(OSError):  # A full disk must not end the board. The next tick tries again.
@@ -127,7 +128,7 @@ class Actions:
                 self._published = status
 
 
-def _parse(body: bytes) -> Key:
+def _parse(body: bytes, groups: list[str]) -> Key:
     """Raises CliError if the body names no action of this board."""
     try:
         fields = json.loads(body)
@@ -135,7 +136,7 @@ def _parse(body: bytes) -> Key:
     except (ValueError, TypeError, KeyError, RecursionError):
         raise CliError(f"kind: one of {', '.join(Kind)} is needed") from None
     group = fields.get("group", "")
-    allowed = [""] if kind == Kind.TRAFFIC else list(SERVICE_OF_GROUP)
+    allowed = [""] if kind == Kind.TRAFFIC else groups
     if group not in allowed:
         raise CliError(f"group: {group!r} is not allowed; {kind} takes {', '.join(allowed) or 'none'}")
     return kind, group
