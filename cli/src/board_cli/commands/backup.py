@@ -21,12 +21,13 @@ from board_cli.clients.notes import note_backup, note_manual_backup
 from board_cli.deployment import uploads_record
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
+from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES, Service
 from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal, working
-from board_cli.upkeep import uploads
+from board_cli.upkeep import temporary_workers, uploads
 from board_cli.upkeep.backups import archive, databases, output, purge_lock, retention
 from board_cli.upkeep.backups.exit_status import INCOMPLETE, NO_ROOM
 
@@ -78,6 +79,7 @@ def _back_up(layout: Layout, path: Path | None, terminal: Terminal, *, is_nightl
             _open_output(layout, path, is_nightly=is_nightly) as write,
             purge_lock.held(layout.data),
         ):
+            _apply_deletions(layout, terminal)
             began_at = time.time()
             return began_at, _write_archive(layout, write, terminal)
     except OSError as error:
@@ -88,6 +90,18 @@ def _back_up(layout: Layout, path: Path | None, terminal: Terminal, *, is_nightl
         if error.errno in output.NO_ROOM_ERRNOS:
             raise output.NoRoom(message) from error
         raise CliError(message) from error
+
+
+def _apply_deletions(layout: Layout, terminal: Terminal) -> None:
+    """Let the services that are off catch up, so that the backup has no deleted text. If that fails, it is made all the same."""
+    if not layout.services_off:
+        return
+    try:
+        running_layout, _ = require_running(layout.data)
+        temporary_workers.catch_up(running_layout, terminal)
+    except CliError as error:
+        names = " and ".join(layout.services_off)
+        Terminal(stderr=True).say(f"warning: the backup may have texts that were deleted while {names} were off: {error}")
 
 
 def _open_output(layout: Layout, path: Path | None, *, is_nightly: bool) -> AbstractContextManager[output.Write]:

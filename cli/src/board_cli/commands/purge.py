@@ -26,6 +26,7 @@ from board_cli.errors import CliError
 from board_cli.services import TOPICS
 from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.terminal import Terminal, working
+from board_cli.upkeep import temporary_workers
 from board_cli.upkeep.purging import cluster, reading
 from board_cli.upkeep.purging.steps import Purge, is_needed_by_a_service
 from board_cli.upkeep.republishing import sharing_lock
@@ -106,7 +107,8 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
     # A purge removes the deletion events from Kafka. So if it fails halfway, only `is_needed` makes the next job purge again.
     record.note(replace(history, is_needed=True))
     purge = Purge(layout, terminal, is_selective=is_job and not history.is_needed)
-    purge.run()
+    with temporary_workers.running(layout):
+        purge.run()
     record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))  # True after deletions during this purge.
     seconds = time.time() - history.tried_at
     terminal.say(f"purged in {seconds:.0f} s: what was deleted or edited away before is erased, except in earlier backups")

@@ -47,11 +47,11 @@ def _problem(cluster: Cluster, partitions: Collection[Partition], topics: Collec
     return f"the topic {min(missing)} does not exist; restart the board, which creates it" if missing else ""
 
 
-def unread(bootstrap_servers: str, offsets: Offsets) -> Left:
+def unread(bootstrap_servers: str, offsets: Offsets, groups: Collection[str] = GROUPS) -> Left:
     """Return how many records before `offsets` the groups have not committed, and the error for a stall. Raises CliError."""
-    positions = [position for position in group_positions(bootstrap_servers) if position.group in GROUPS]
+    positions = [position for position in group_positions(bootstrap_servers) if position.group in groups]
     # A group without any committed offset has read nothing, so it is behind by all records.
-    behind = dict.fromkeys(set(GROUPS) - {position.group for position in positions}, sum(offsets.values()))
+    behind = dict.fromkeys(set(groups) - {position.group for position in positions}, sum(offsets.values()))
     for position in positions:
         if (count := offsets.get((position.topic, position.partition), 0) - (position.committed or 0)) > 0:
             behind[position.group] = behind.get(position.group, 0) + count
