@@ -89,6 +89,8 @@ def run(arguments: argparse.Namespace) -> int:
     elif missing:
         findings.differences.texts += [f"uploads, the file {name} is missing" for name in missing]
         terminal.say(f"files are missing; {uploads.LOSS_REMEDY}")
+    if layout.services_off:
+        terminal.say(f"not compared, because they are off: {', '.join(layout.services_off)}")
     _print(terminal, findings)
     return 1 if findings.differences.texts else 0
 
@@ -149,24 +151,24 @@ def _compare(layout: Layout, terminal: Terminal, timeout_seconds: float) -> Find
     differences = Differences()
     with closing(board), terminal.progress() as progress:
         task = progress.add_task("reading the log", total=None)
-        positions = known_positions(layout.bootstrap_servers)
+        positions = known_positions(layout)
         log = _read_intact_log(layout, lambda count: progress.update(task, completed=count))
         differences.texts += log.lacks()  # The partitions that have lost events.
         # Wait for the consumer groups only now, so that the projections have applied every event that was just read.
         progress.reset(task, description="waiting for the groups")
-        wait_until_caught_up(
-            layout.bootstrap_servers, positions, timeout_seconds, lambda text: progress.update(task, description=text)
-        )
+        wait_until_caught_up(layout, positions, timeout_seconds, lambda text: progress.update(task, description=text))
         progress.update(task, description="waiting for read-view and search")
-        wait_for_projections(board, time.monotonic() + timeout_seconds)
+        wait_for_projections(board, time.monotonic() + timeout_seconds, layout.services_off)
         progress.remove_task(task)
         owners = OwnerData.read(board, log, ledger, progress)
         compare_ledger(board, promises, owners, differences, progress)
         compare_views(board, owners, log, differences, progress)
         compare_popular(board, log, differences)
-        compare_search(board, owners, differences, progress)
-        _compare_notifications(layout, log, differences, progress, timeout_seconds)
-        is_log_growing = has_grown(positions, known_positions(layout.bootstrap_servers))
+        if "search" not in layout.services_off:
+            compare_search(board, owners, differences, progress)
+        if "notification" not in layout.services_off:
+            _compare_notifications(layout, log, differences, progress, timeout_seconds)
+        is_log_growing = has_grown(positions, known_positions(layout))
         return Findings(differences, owners, log, len(ledger), is_read_view_complete(board), is_log_growing)
 
 

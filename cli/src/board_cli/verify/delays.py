@@ -5,7 +5,7 @@ still waits for the session of the killed one to expire. A `deadline` is a value
 """
 
 import time
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 import requests
 
@@ -23,10 +23,10 @@ class Delayed(Exception):
     """A service is behind or withholds data, so its answers cannot be compared yet. The message names the service."""
 
 
-def wait_for_projections(board: Board, deadline: float) -> None:
+def wait_for_projections(board: Board, deadline: float, services_off: Container[str] = ()) -> None:
     """Wait until read-view and search report that they are up to date. Raises Delayed at the deadline."""
     for _ in attempts(deadline - time.monotonic(), POLL_SECONDS):
-        if not (delays := list(_delays(board))):
+        if not (delays := list(_delays(board, services_off))):
             return
     raise Delayed("; ".join(delays))
 
@@ -55,12 +55,14 @@ def notifications_of(board: Board, deadline: float, user_id: str) -> list[Json]:
     raise Delayed(NOTIFICATIONS_DELAYED)
 
 
-def _delays(board: Board) -> Iterator[str]:
+def _delays(board: Board, services_off: Container[str]) -> Iterator[str]:
     response = _any_list(board)
     if not _is_complete(response):
         yield "read-view is still building its projection"
     elif (lag_ms := int(response.headers.get("X-Projection-Lag-Ms", 0))) > LAG_MS_MAX:
         yield f"read-view is {lag_ms // 1000} s behind"
+    if "search" in services_off:
+        return
     # Every search reports the state of the index, whatever it finds.
     state = board.call("search", "GET", "search", q="verify", page_size="1").json()["index"]["state"]
     if state != "current":
