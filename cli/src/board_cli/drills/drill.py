@@ -70,7 +70,7 @@ class Drill:
         """Leader changes are reported only for `topic`. `is_watched` means that a user follows the drill on a web page."""
         self.layout = layout
         self.replicas = replicas  # The replication factor of the topic under test: 3, or 1 for the experiment topic SINGLE.
-        self.view = ClusterView(layout.bootstrap_servers, self.report, SINGLE if replicas == 1 else topic)
+        self.view = ClusterView(layout.bootstrap_servers, self.report, SINGLE if replicas == 1 else topic, layout.services_off)
         self.picture = Picture(lock.report.draw)
         self.view.on_snapshot = self.picture.see
         self._is_watched = is_watched

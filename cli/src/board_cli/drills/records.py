@@ -19,7 +19,6 @@ from board_cli.drills.step_events import ARTICLE, partition_lane, stored
 from board_cli.drills.tail import Record, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.services import BUILT_IN_GROUPS
 from board_cli.waiting import attempts
 
 COMMENT_TOPIC = "comment-topic"
@@ -70,7 +69,7 @@ def _wait_for_readers(drill: Drill, record: Record, began: float) -> dict[str, i
             if group not in delays:
                 delays[group] = _milliseconds(began)
                 drill.report(texts.GROUP_HAS_READ, group=group, milliseconds=delays[group])
-        if len(delays) >= len(BUILT_IN_GROUPS):
+        if len(delays) >= len(drill.view.groups):
             break
     return delays
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -26,9 +26,10 @@ T = TypeVar("T")
 
 
 class ClusterView:
-    def __init__(self, bootstrap_servers: str, report: Callable[..., None], topic: str) -> None:
+    def __init__(self, bootstrap_servers: str, report: Callable[..., None], topic: str, groups_off: Container[str] = ()) -> None:
         """`report` takes a text and its values. To keep the output short, leader changes are reported only for `topic`."""
         self._bootstrap_servers, self._topic = bootstrap_servers, topic
+        self.groups = [group for group in BUILT_IN_GROUPS if group not in groups_off]  # The board's groups that run.
         self._report = report
         self._last: Cluster | None = None  # The last snapshot for which a broker responded.
         self._silences = 0  # For how many polls in a row no broker has responded.
@@ -139,7 +140,7 @@ class ClusterView:
         A group without members does not count, because a tool may have reset its offset.
         """
         snapshot = self.snapshot()
-        active = [name for name, group in snapshot.groups.items() if name in BUILT_IN_GROUPS and group.members]
+        active = [name for name, group in snapshot.groups.items() if name in self.groups and group.members]
         return {name for name in active if _committed(snapshot, name).get(place, -1) > offset}
 
     def _wait_for_value(self, find: Callable[[Cluster], T | None], what: str) -> T:
@@ -158,7 +159,7 @@ class ClusterView:
         reported_lag: int | None = None
         timeout = StallTimeout(timeout_seconds)
         for _ in timeout.attempts(POLL_SECONDS):
-            if (lag := _lag_until(ends, self.snapshot())) == 0:
+            if (lag := _lag_until(ends, self.snapshot(), self.groups)) == 0:
                 return
             if lag is not None and lag != reported_lag:
                 self._report(texts.LAG, lag=lag)
@@ -193,11 +194,11 @@ def lag_of(snapshot: Cluster, *groups: str) -> int | None:
     return sum((position.log_end or 0) if position.lag is None else position.lag for position in positions)
 
 
-def _lag_until(ends: Mapping[Place, int], snapshot: Cluster) -> int | None:
-    """Return how many records before these end offsets the board's groups have not read, or None if that is unknown."""
-    if not snapshot.groups_complete or not set(BUILT_IN_GROUPS) <= snapshot.groups.keys():
+def _lag_until(ends: Mapping[Place, int], snapshot: Cluster, groups: list[str]) -> int | None:
+    """Return how many records before these end offsets the groups have not read, or None if that is unknown."""
+    if not snapshot.groups_complete or not set(groups) <= snapshot.groups.keys():
         return None
-    positions = [position for name in BUILT_IN_GROUPS for position in snapshot.groups[name].positions]
+    positions = [position for name in groups for position in snapshot.groups[name].positions]
     return sum(max(0, ends.get((position.topic, position.partition), 0) - (position.committed or 0)) for position in positions)
 
 
