@@ -170,6 +170,14 @@ def test_the_service_gets_the_path_that_was_matched(address: Address, stub: Stub
     assert [request.target for request in stub.received] == list(targets.values())
 
 
+def test_a_service_that_is_off_is_not_asked(address: Address, stub: Stub, settings: Any) -> None:
+    settings.SERVICES_OFF = ("search", "notification")
+    for path in ("/v1/search?q=word", "/v1/notifications", "/search/v1/openapi"):
+        assert address.ask("GET", path).problem == (403, "service_off")
+    assert stub.received == []
+    assert address.ask("GET", "/v1/articles").status == 200
+
+
 def test_no_spelling_reaches_an_internal_route(address: Address, stub: Stub) -> None:
     for path in (
         "/v1/outbox",

@@ -22,6 +22,7 @@ REPLAYING_VARIABLE = "BOARD_REPLAYING"
 PUBLISHED_VARIABLE = "BOARD_COMPOSE_ADDRESS"  # The host address on which Docker Compose publishes the web port.
 CONTROL_VARIABLE = "BOARD_CONTROL_URL"
 CONTROL_TOKEN_VARIABLE = "BOARD_CONTROL_TOKEN_FILE"  # noqa: S105 - the name of a variable
+EXTRAS_VARIABLE = "BOARD_COMPOSE_EXTRAS"  # The variable in which Docker Compose passes on BOARD_EXTRAS.
 ROUTES = Path("/proc/net/route")
 
 
@@ -82,6 +83,14 @@ def replaying_urls() -> dict[str, str]:
     if not all(group and url.startswith(("http://", "https://")) for group, _, url in pairs):
         environment.refuse(REPLAYING_VARIABLE, value, "pairs such as word-count=http://127.0.0.1:8008, with commas between")
     return {group: url.rstrip("/") for group, _, url in pairs}
+
+
+def services_off() -> tuple[str, ...]:
+    """Return the services that the operator has turned off. Each has a consumer group of the same name."""
+    value = os.environ.get(EXTRAS_VARIABLE) or "1"
+    if value not in ("0", "1"):
+        environment.refuse("BOARD_EXTRAS", value, "0 for the core alone, or 1 for the whole board")
+    return ("search", "notification") if value == "0" else ()
 
 
 def proxies_on_this_machine() -> list[str]:

@@ -23,6 +23,7 @@ from board_web.deployment import (
     proxies_on_this_machine,
     read_secret_key,
     replaying_urls,
+    services_off,
 )
 from board_web.mail import smtp
 from board_web.uploads import locations
@@ -128,6 +129,7 @@ POPULAR_URL = environment.url("POPULAR_URL", ("http", "https"), "http://127.0.0.
 READ_VIEW_URL = environment.url("READ_VIEW_URL", ("http", "https"), "http://127.0.0.1:8004")
 SEARCH_URL = environment.url("SEARCH_URL", ("http", "https"), "http://127.0.0.1:8005")
 NOTIFICATION_URL = environment.url("NOTIFICATION_URL", ("http", "https"), "http://127.0.0.1:8007")
+SERVICES_OFF = services_off()  # Unlike a service that is down, these are never asked, and their absence is no fault.
 # Maps each consumer group that can replay dead letters to the setting with its service's URL.
 REPLAYING = {"popular": "POPULAR_URL", "read-view": "READ_VIEW_URL", "search": "SEARCH_URL", "notification": "NOTIFICATION_URL"}
 USERS_REPLAYING = replaying_urls()  # The same for the services that users have added, with the URLs themselves.

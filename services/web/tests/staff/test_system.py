@@ -92,6 +92,17 @@ def test_healthy_board_needs_no_attention(page_text: Callable[[], str]) -> None:
     assert "Needs attention" not in text and "Unknown" not in text
 
 
+def test_a_service_that_is_off_needs_no_attention(
+    page_text: Callable[[], str], services: BoardServices, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    services.down = {"search"}
+    stub_cluster(monkeypatch, idle="search")
+    assert "Not responding: Search." in page_text()
+    settings.SERVICES_OFF = ("search", "notification")
+    text = page_text()
+    assert "The board is well." in text and "Search and notifications are off." in text
+
+
 @pytest.mark.parametrize(
     ("content", "expected"),
     [

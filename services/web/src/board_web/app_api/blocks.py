@@ -11,6 +11,7 @@ from servicekit.rest.fields import IdField, IdInputField
 from servicekit.rest.parsing import body_of
 from servicekit.rest.problems import FieldConflict, NotFound
 
+from board_web import services_off
 from board_web.app_api.member_view import MemberView, member_of
 from board_web.moderation import blocks
 from board_web.notifications import service
@@ -43,6 +44,7 @@ class BlocksView(MemberView):
         user_ids = body_of(request, BlocksInput)["user_ids"]
         user = reader_of(request._request)
         if user is None:  # An operator's token may have no account, and then only its notifications can be silenced.
+            services_off.require_on("notification")
             service.put_with_token(request.headers["Authorization"], "blocks", {"user_ids": list(map(str, user_ids))})
         else:
             with changing(user):

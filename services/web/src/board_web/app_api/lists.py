@@ -15,6 +15,7 @@ from servicekit.rest.pagination import PageQuery
 from servicekit.rest.parsing import query_of
 from servicekit.rest.problems import BadInput, Unavailable
 
+from board_web import services_off
 from board_web.caching.guest_pages import LIST_GROUPS, share_with_guests
 from board_web.clients import board
 from board_web.clients.board import Json
@@ -111,6 +112,7 @@ class SearchListView(ReaderView):
 
         Those of people whom the caller has blocked are left out.
         """
+        services_off.require_on("search")
         user = reader_of(request._request)
         results = _search(dict(query_of(request, SearchListQuery)))
         blocked = ids_blocked_by(user)

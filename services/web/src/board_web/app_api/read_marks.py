@@ -4,6 +4,7 @@ from contextlib import suppress
 from typing import Any
 
 from board_rules.thread_query import NEWEST
+from django.conf import settings
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -58,6 +59,8 @@ class ThreadReadView(MemberView):
             # The notifications of a post that is deleted or unavailable can still be marked.
             with suppress(Refused, Unavailable):
                 _record_visit(user, article_id, comment_ids)
+        if "notification" in settings.SERVICES_OFF:
+            return Response({"unseen": 0, "unread": 0, "up_to": None})
         body = {"comment_ids": None if comment_ids is None else [str(comment_id) for comment_id in comment_ids]}
         return Response(service.put_with_token(request.headers["Authorization"], f"threads/{article_id}/read", body))
 

@@ -25,6 +25,7 @@ from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.elastic_threads import ElasticThreads
 from servicekit.telemetry import tracing
 
+from board_web import services_off
 from board_web.accounts import keys
 from board_web.accounts.models import User
 from board_web.clients import reader
@@ -85,10 +86,12 @@ def ask(
 ) -> Response:
     """Send one request with a token for `user`. A GET without credentials is sent for the current visitor.
 
-    Query parameters that are None are left out. Raises Refused for a 4xx response, and Unavailable if the service is down. While
-    the circuit breaker is open, a GET fails at once, but writes are still sent.
+    Query parameters that are None are left out. Raises Refused for a 4xx response, and Unavailable if the service is down or off.
+    While the circuit breaker is open, a GET fails at once, but writes are still sent.
     """
     service = url.partition("/v1/")[0]
+    if services_off.is_off(service):
+        raise Unavailable(f"{service} is off")
     if method == "GET" and _breaker.is_open(service):
         raise Unavailable(f"{service} has not answered lately")
     sent = {HEADER: require_id(), **(headers or {})}  # The correlation id, which ties together the logs of one request.

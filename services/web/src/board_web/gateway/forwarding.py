@@ -99,6 +99,8 @@ class Gateway:
         return await self._forward(service, request, Request(scope["method"], target, sent_headers, body))
 
     async def _forward(self, service: Service, request: HttpRequest, forwarded: Request) -> Response:
+        if service.name in settings.SERVICES_OFF:
+            return refusals.service_off(service.name)
         destination = self._upstreams[service.name]
         if not self._has_room(destination):
             return refusals.busy()

@@ -10,6 +10,7 @@ from servicekit import correlation
 from servicekit.rest import problems
 
 from board_web.gateway.connection import Response
+from board_web.services_off import ServiceOff
 
 log = logging.getLogger(__name__)
 
@@ -17,6 +18,11 @@ log = logging.getLogger(__name__)
 def not_published(service_name: str) -> Response:
     title = f"this path is not published; routes in services/{service_name}/pyproject.toml lists those that are"
     return problem(HTTPStatus.NOT_FOUND, "not_found", title)
+
+
+def service_off(service_name: str) -> Response:
+    refusal = ServiceOff(service_name)
+    return problem(refusal.status_code, refusal.default_code, str(refusal))
 
 
 def too_large() -> Response:

@@ -64,6 +64,11 @@ def services() -> dict[str, Service]:
     return found
 
 
+def services_on() -> dict[str, Service]:
+    """Like `services`, without those that the operator has turned off."""
+    return {name: service for name, service in services().items() if name not in settings.SERVICES_OFF}
+
+
 def _url(name: str) -> str:
     """Return the service's address, or an empty string if this deployment does not run it."""
     if name == WEB:

@@ -6,6 +6,7 @@ A notification is acknowledged only after its unique `MailItem` is stored, so a 
 import threading
 from datetime import datetime, timedelta
 
+from django.conf import settings
 from django.db.models import Q
 from servicekit.db.pruning import Pruning
 from servicekit.outbox.leadership import LeaderPeriodic
@@ -50,13 +51,15 @@ class MailCollector(LeaderPeriodic):
 
     def run_once(self, stop: threading.Event) -> bool:
         self._problem = mail_status.problem()
+        self._pruning.prune_if_due()
+        if "notification" in settings.SERVICES_OFF:  # A batch would need that service too.
+            return False
         found = service.ask_as_service("GET", "mail")
         if found["items"]:
             _store(found["items"])
             service.ask_as_service("POST", "mail", {"ids": [notification["id"] for notification in found["items"]]})
         begin_batch(is_bulk=False)  # Enqueues a task for the items that are due. Bulk mail, such as digests, has its own.
         begin_batch(is_bulk=True)
-        self._pruning.prune_if_due()
         return bool(found["has_more"])  # True runs the next round at once.
 
 

@@ -23,6 +23,7 @@ class SiteOutput(serializers.Serializer[Any]):
     is_public = serializers.BooleanField(help_text="Whether `url` is for other machines as well.")
     is_club = serializers.BooleanField(help_text="Whether the board serves a club rather than learners.")
     time_zone = serializers.CharField(help_text="Such as Asia/Seoul.")
+    services_off = serializers.ListField(child=serializers.CharField(), help_text="Services that this board does not run.")
 
 
 class SiteView(APIView):
@@ -37,4 +38,5 @@ class SiteView(APIView):
         site = current.site
         found = {"name": site.name, "tagline": site.tagline, "rules": site.rules, "time_zone": settings.TIME_ZONE}
         audience = {"is_public": bool(settings.PUBLIC_URL), "is_club": mode.is_club()}
-        return Response(SiteOutput({**found, "url": absolute(None, ""), **audience}).data)
+        deployment = {"url": absolute(None, ""), "services_off": settings.SERVICES_OFF}
+        return Response(SiteOutput(found | deployment | audience).data)

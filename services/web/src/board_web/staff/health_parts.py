@@ -19,6 +19,7 @@ from servicekit.outbox import backlog, faults
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.health import check_valkey
 
+from board_web import services_off
 from board_web.clients import board, http
 from board_web.clients.schemas import Outbox
 from board_web.console import snapshots
@@ -42,7 +43,8 @@ SERVICES = {
 
 def parts(seconds: float | None = None) -> Finding:
     """Return a finding that names the parts of the board that do not respond, in members' terms. `seconds` shortens the wait."""
-    readiness = {name: http.part(partial(http.ask, "GET", f"{getattr(settings, name)}/readyz")) for name in SERVICES}
+    running = {name: label for name, label in SERVICES.items() if not services_off.is_off(getattr(settings, name))}
+    readiness = {name: http.part(partial(http.ask, "GET", f"{getattr(settings, name)}/readyz")) for name in running}
     outboxes = [http.part(partial(board.outbox, url)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
     valkey, snapshot_future = http.part(check_valkey), http.part(_snapshot)
     futures: list[Future[Any]] = [*readiness.values(), *outboxes, valkey, snapshot_future]
@@ -51,7 +53,7 @@ def parts(seconds: float | None = None) -> Finding:
 
     snapshot = _result(snapshot_future)
     silent_services = {name for name, future in readiness.items() if _result(future) is None} | _without_workers(snapshot)
-    names = [str(label) for name, label in SERVICES.items() if name in silent_services]
+    names = [str(label) for name, label in running.items() if name in silent_services]
     if _result(valkey) != {}:  # `check_valkey` returns its problems, so an empty dict means that Valkey responds.
         names.append(_("Live updates"))
     cluster = snapshot.cluster if snapshot is not None else None  # Kafka.
@@ -66,6 +68,8 @@ def parts(seconds: float | None = None) -> Finding:
     if snapshot is None or not _is_complete(snapshot):
         text = _("The pages respond, but it is not known whether the work in the background goes on.")
         return Finding(State.UNKNOWN, text, advice, board_command("status"))
+    if settings.SERVICES_OFF:
+        return Finding(State.WELL, _("Search and notifications are off. Every other part of the board responds."))
     return Finding(State.WELL, _("Every part of the board responds."))
 
 

@@ -33,6 +33,7 @@ def page(request: HttpRequest) -> dict[str, Any]:
         "request": request,
         "user": request.user,
         "unseen": lambda: badges.of(request.user.pk or 0),  # The number of new notifications.
+        "services_off": settings.SERVICES_OFF,
         "boards": boards.for_people(),
         # The base template. A re-rendering for a live update (PARTS_ALONE) needs only the page's changing fragments.
         "frame": "pages/parts.html" if request.META.get(PARTS_ALONE) else "pages/base.html",

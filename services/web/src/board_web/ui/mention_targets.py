@@ -117,6 +117,8 @@ def _date_mentions(
 
 
 def _fetch_mentions(keys: list[str]) -> dict[str, list[DatedMention]]:
+    if "notification" in settings.SERVICES_OFF:
+        return {}
     url = f"{settings.NOTIFICATION_URL}/v1/internal/mentions"
     query = {"texts": ",".join(keys[:TEXTS_PER_REQUEST])}
     try:

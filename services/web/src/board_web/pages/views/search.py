@@ -5,6 +5,7 @@ from datetime import date, datetime, time, timedelta
 from itertools import chain, pairwise
 from typing import Any
 
+from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
@@ -43,6 +44,8 @@ class BadFilter(Exception):
 
 @require_safe
 def show(request: HttpRequest) -> HttpResponse:
+    if "search" in settings.SERVICES_OFF:
+        return render(request, "pages/search_off.html")
     typed = {name: request.GET.get(name, "").replace("\0", " ").strip()[:UNCOMPOSED_MAX] for name in FIELDS}
     typed["q"] = unicodedata.normalize("NFC", typed["q"])[:LENGTH_MAX]
     context: dict[str, Any] = {
