@@ -51,6 +51,12 @@ def test_a_service_is_missing_only_until_it_has_responded_once(guest: Visitor, s
     assert openapi(guest) == whole
 
 
+def test_a_service_that_is_off_is_not_missing(guest: Visitor, settings: Any) -> None:
+    settings.SERVICES_OFF = ("popular",)
+    document = openapi(guest)
+    assert "/v1/popular" not in document["paths"] and "x-missing-services" not in document
+
+
 def test_a_slow_service_gives_503_until_its_document_has_arrived(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
     permits = threading.Semaphore(0)
     monkeypatch.setattr(sources, "_fetch", lambda service: permits.acquire() and json.dumps(POPULAR))

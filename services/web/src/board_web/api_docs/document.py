@@ -19,7 +19,7 @@ def build(server_url: str, *, shows_kafka: bool) -> Json:
     # Resolve the reader here, because the threads that call the services must not use the database.
     reader.scope()
     ids_future = http.part(examples.find_ids)
-    services = routes.services()
+    services = routes.services_on()
     documents = sources.documents.load()
     if not shows_kafka:
         del documents[routes.WEB]["paths"][GROUPS_PATH]

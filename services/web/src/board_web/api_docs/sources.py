@@ -72,7 +72,7 @@ class Documents:
         texts = dict(self._known.texts)
         # Finding out that a host is gone can also take long, as with DNS. Such a service is down, and not slow.
         late_failures = self._collect(texts)
-        for service in routes.services().values():
+        for service in routes.services_on().values():
             if service.name != routes.WEB and service.name not in self._fetches:
                 self._fetches[service.name] = http.part(partial(_fetch, service))
         texts[routes.WEB] = _own_document()

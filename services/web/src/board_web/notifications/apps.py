@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING
 
+from django.conf import settings
 from django.db.models.signals import post_save
 from servicekit.app_config import ServiceConfig
 from servicekit.outbox.idling import wake_after_commit
@@ -13,7 +14,8 @@ if TYPE_CHECKING:
 def follow_blocks() -> None:
     from board_web.notifications import blocks
 
-    blocks.follow()
+    if "notification" not in settings.SERVICES_OFF:  # Otherwise the changes wait in their table.
+        blocks.follow()
 
 
 def make_staff_sync() -> "Component":

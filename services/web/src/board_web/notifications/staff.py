@@ -7,6 +7,7 @@ that changes, so an outage loses nothing and repeats are harmless.
 import threading
 import time
 
+from django.conf import settings
 from servicekit.envelope import format_time
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.rest.problems import Unavailable
@@ -32,6 +33,9 @@ class StaffSync(LeaderPeriodic):
         super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(Refused, Unavailable))
         self._sent: Json = {"user_ids": [], "reports": [], "applicants": []}
         self._repeat_at = time.monotonic() + REPEAT_SECONDS
+
+    def is_standby(self) -> bool:
+        return "notification" in settings.SERVICES_OFF or super().is_standby()
 
     def needs_polling(self) -> bool:
         return False  # Saving a user or a report wakes the worker, and so does closing a report.

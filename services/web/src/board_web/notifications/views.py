@@ -6,6 +6,7 @@ from functools import wraps
 from http import HTTPStatus
 from typing import Any
 
+from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse_lazy
@@ -28,10 +29,13 @@ ROWS = 30
 
 
 def needs_service(view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
-    """Decorate a view for members so that it shows a 503 page while the notification service is down."""
+    """Decorate a view for members so that it shows a 503 page while the notification service is down, and says if it is off."""
 
     @wraps(view)
     def guarded(request: HttpRequest, user: User, /, **arguments: Any) -> HttpResponse:
+        if "notification" in settings.SERVICES_OFF:
+            status = HTTPStatus.FORBIDDEN if request.method == "POST" else HTTPStatus.OK
+            return render(request, "notifications/off.html", status=status)
         try:
             return view(request, user, **arguments)
         except Unavailable:

@@ -253,11 +253,9 @@ def _of_notifications(user: User) -> dict[str, Iterable[Json]]:
         try:
             lists[name] = _fields(chain([next(pages)], pages), fields)  # Fetch the first page now, to detect an outage.
         except Unavailable:
-            return {
-                "missing": [
-                    {"what": "notifications, mutes, follows", "why": "their service does not answer; download again later"}
-                ]
-            }
+            is_off = "notification" in settings.SERVICES_OFF
+            why = "their service is off on this board" if is_off else "their service does not answer; download again later"
+            return {"missing": [{"what": "notifications, mutes, follows", "why": why}]}
     return lists
 
 
