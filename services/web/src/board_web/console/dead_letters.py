@@ -64,7 +64,10 @@ class DeadLetter:
 
 def services() -> dict[str, str]:
     """Map each consumer group that supports replays to the URL of its service."""
-    return {group: getattr(settings, name) for group, name in settings.REPLAYING.items()} | settings.USERS_REPLAYING
+    built_in = {
+        group: getattr(settings, name) for group, name in settings.REPLAYING.items() if group not in settings.SERVICES_OFF
+    }
+    return built_in | settings.USERS_REPLAYING
 
 
 def group_of(topic: str, groups: Iterable[str]) -> str:

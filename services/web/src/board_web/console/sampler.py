@@ -12,6 +12,7 @@ import math
 import threading
 import time
 from contextlib import suppress
+from dataclasses import replace
 
 import uvloop
 from django.conf import settings
@@ -131,7 +132,7 @@ class Sampler:
         """Poll the cluster, record its offsets, and return the snapshot that follows the last one."""
         cluster, hangs, reason = None, False, ""  # `hangs`: the requests timed out, as opposed to being refused.
         try:
-            cluster = await watch.snapshot()
+            cluster = _without_groups_off(await watch.snapshot())
         except NoResponse as error:
             hangs, reason = error.hangs, error.reason
         if self._last is None:
@@ -180,6 +181,11 @@ class Sampler:
             with suppress(TimeoutError):
                 async with asyncio.timeout(max(0.0, started_at + interval - time.monotonic())):
                     await watch.disturbed.wait()  # Set when a broker closes its connection.
+
+
+def _without_groups_off(cluster: Cluster) -> Cluster:
+    """Leave out the groups of the services that are off. They lag on purpose, and would be judged as stopped."""
+    return replace(cluster, groups={name: group for name, group in cluster.groups.items() if name not in settings.SERVICES_OFF})
 
 
 def _brokers_up(snapshot: Snapshot) -> dict[str, bool]:
