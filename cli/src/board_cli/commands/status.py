@@ -123,7 +123,8 @@ def _describe(health: Health, name: str) -> tuple[str, str | None]:
 
 def _show_containers(terminal: Terminal, layout: Layout) -> bool:
     """Print the services' health, and return whether all are ready and their databases agree with the log."""
-    healths = {name: process_health.at_url(f"{url}/readyz") for name, url in layout.urls().items()}
+    urls = {name: url for name, url in layout.urls().items() if name not in layout.services_off}
+    healths = {name: process_health.at_url(f"{url}/readyz") for name, url in urls.items()}
     for name in SERVICES:
         terminal.say(f"{name}: {healths.get(name, 'off')}")
     faults = [fault for service in republishing.publishers() if (fault := republishing.fault(layout, service))]

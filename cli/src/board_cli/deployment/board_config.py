@@ -86,8 +86,7 @@ class BoardConfig:
         return f"http://{HOST}:{self.port_numbers.web_port(service)}"
 
     def urls(self) -> dict[str, str]:
-        """Return the address of each service that is not off."""
-        return {name: self.url(service) for name, service in SERVICES.items() if name not in self.services_off}
+        return {service.name: self.url(service) for service in SERVICES.values()}
 
     @property
     def services_off(self) -> tuple[str, ...]:
