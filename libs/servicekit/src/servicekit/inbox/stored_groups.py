@@ -106,12 +106,13 @@ def copy(source: ConsumerGroup, name: str, declared: Declared) -> None:
     groups().filter(id=source.id).update(handlers=declared.get(source.name, {}))
     for row in rows:
         row.pk = None  # This makes Django insert a new row.
-        row.group = target
+        row.group_id = target.id
     positions().bulk_create(rows)
     HandledEvents(source.id).copy_to(HandledEvents(target.id))
     # The handlers that have moved have not had the events of the open dead letters either.
     for letter in open_letters().filter(group=source).iterator(chunk_size=1):
-        letter.pk, letter.group = None, target
+        letter.pk = None
+        letter.group_id = target.id
         letter.save(using=database())
 
 
