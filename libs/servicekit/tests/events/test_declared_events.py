@@ -226,6 +226,15 @@ def test_what_a_decoder_returns_is_converted(placed, order):
     assert received(placed, Record("orders", json.dumps(SENT))).data == order
 
 
+def test_a_bare_event_keeps_its_version_through_a_decoder():
+    named = EventType(
+        "item.named", Item, topic="items", key="name", older=[Item], upcasters=[lambda old: Item(f"old {old.name}")]
+    )
+    decodes("items")(plain_json)
+    assert received(named, named.event(Item("tea"), bare=True)).data == Item("tea")
+    assert received(named, named.event(Item("tea"), bare=True, dataversion=1)).data == Item("old tea")
+
+
 def test_bytes_and_tombstones_are_not_checked():
     named = EventType("item.named", Item, topic="items", key="name")
     sent(NewEvent(named, "tea", b"tea", bare=True))

@@ -6,6 +6,7 @@ its key from a compacted topic.
 """
 
 import hashlib
+import re
 import uuid
 from collections.abc import Callable, Container, Mapping
 from dataclasses import dataclass, field
@@ -95,7 +96,7 @@ class Record:
             id=str(id) if id is not None else self.header("ce_id") or self._place_id(),
             source=source or self.header("ce_source") or self.topic,
             type=event_type,
-            dataversion=1,
+            dataversion=self._dataversion(),
             time=time or self._time(),
             subject=str(subject) if subject is not None else (self.key or b"").decode(errors="backslashreplace"),
             aggregate=None,
@@ -109,6 +110,11 @@ class Record:
             is_tombstone=self.value is None,
             headers=self._header_texts(),
         )
+
+    def _dataversion(self) -> int:
+        """A bare event has the version of its data in a header. Taken for version 1, it would go through the upcasters again."""
+        text = self.header("ce_dataversion") or ""
+        return int(text) if re.fullmatch("[1-9][0-9]{0,17}", text) else 1
 
     def _header_texts(self) -> dict[str, str]:
         return {name: text for name in self.headers if (text := self.header(name)) is not None}
