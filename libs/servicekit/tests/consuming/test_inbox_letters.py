@@ -148,6 +148,7 @@ def test_a_letter_outlasts_both_topics_and_a_new_name_of_its_group(kafka, name, 
 def test_the_worker_imports_earlier_letters_and_warns_of_all_open_ones(kafka, name, running, settings):
     fail_once(kafka, name, running, joined("ada"))
     kafka.send(f"{name}.{name}.dlt", joined("bob"))
+    settings.CONSOLE_HAS_DEAD_LETTERS = True
     assert make_letter_watch() is None, "the board's console has the letters"
     settings.CONSOLE_HAS_DEAD_LETTERS = False
     watch = make_letter_watch()

@@ -6,11 +6,14 @@ from datetime import UTC, datetime
 import pytest
 from django.core.management import CommandError, call_command
 from django.db import connection
+from servicekit.consuming.dead_letters import Failure
 from servicekit.consuming.positions import StartRefused, Step
-from servicekit.envelope import Envelope
-from servicekit.inbox import handles, handling
+from servicekit.consuming.replaying import StillFails
+from servicekit.envelope import Envelope, encode
+from servicekit.inbox import Record, handles, handling, letters
 from servicekit.inbox.handling import make_inbox
-from servicekit.inbox.models import ClosedLetter, ConsumedEvent, ConsumedPosition, ConsumerGroup
+from servicekit.inbox.management.commands import inbox_groups
+from servicekit.inbox.models import ClosedLetter, ConsumedEvent, ConsumedPosition, ConsumerGroup, DeadLetter
 from servicekit.runtime.processes import make_worker
 from servicekit.testing import deliver
 
@@ -35,6 +38,7 @@ def ship(event):
 @pytest.fixture(autouse=True)
 def no_handlers(monkeypatch):
     monkeypatch.setattr(handling, "_handlers", {})
+    monkeypatch.setattr(inbox_groups, "import_or_warn", lambda: None)
     calls.clear()
 
 
@@ -126,6 +130,69 @@ def test_a_handler_that_moves_to_a_new_group_stops_all_groups_until_it_is_copied
     deploy(**{source: [bill], "mailing": [mail]})
     assert (read("mailing", "e-1", "e" * 300, "e-2"), read(source, "e-2")) == (5, 3)
     assert calls == [("mail", "e-2"), ("bill", "e-2")]
+
+
+@on_sqlite
+@pytest.mark.parametrize("is_upgrade", [False, True])
+def test_each_part_of_a_group_that_is_split_in_three_needs_its_copy(is_upgrade):
+    deploy(ship, bill, mail)
+    read(DEFAULT, "e-1")
+    if is_upgrade:
+        ConsumerGroup.objects.all()._raw_delete("default")
+    deploy(ship, billing=[bill], mailing=[mail])
+    for group in ("billing", "mailing"):
+        with pytest.raises(StartRefused, match=f"--copy {DEFAULT} {group}"):
+            read("mailing")
+        command("--copy", DEFAULT, group)
+    assert ([read(group, "e-1") for group in (DEFAULT, "billing", "mailing")], len(calls)) == ([2, 2, 2], 3)
+
+
+def add_letter(group):
+    position = read(group)
+    record = Record("orders", encode(placed("dead")), b"7", offset=position)
+    make_inbox(group).store.skip_with_letter(Step(*PLACE, position, position + 1), record, Failure("it failed", "placed"))
+
+
+@on_sqlite
+def test_a_dead_letter_waits_for_a_handler_that_has_moved_to_a_new_group():
+    deploy(bill, mail)
+    add_letter(DEFAULT)
+    deploy(bill, mailing=[mail])
+    with pytest.raises(StillFails, match="--copy"):
+        letters.replay(DeadLetter.objects.get())
+    command("--copy", DEFAULT, "mailing")
+    for letter in DeadLetter.objects.all():
+        letters.replay(letter)
+    assert sorted(calls) == [("bill", "dead"), ("mail", "dead")]
+
+
+@on_sqlite
+def test_a_move_between_running_groups_is_not_accepted_before_the_dead_letters_are_closed():
+    deploy(billing=[bill, ship], mailing=[mail])
+    add_letter("billing")
+    deploy(billing=[bill], mailing=[mail, ship])
+    with pytest.raises(CommandError, match="has dead letters"):
+        command("--accept")
+    DeadLetter.objects.all().delete()
+    assert command("--accept")[-1] == "mailing (not started yet): mail, ship"
+
+
+@on_sqlite
+def test_no_group_is_copied_without_the_dead_letters_of_an_earlier_release(monkeypatch):
+    monkeypatch.setattr(inbox_groups, "import_or_warn", lambda: "no broker responds")
+    deploy(bill, mailing=[mail])
+    with pytest.raises(CommandError, match="needs all dead letters, but no broker responds"):
+        command("--copy", DEFAULT, "mailing")
+
+
+@on_sqlite
+def test_a_service_of_the_board_has_one_group_and_its_dead_letters_in_the_console(settings):
+    settings.CONSOLE_HAS_DEAD_LETTERS = True
+    deploy(bill, mailing=[mail])
+    with pytest.raises(CommandError, match="has one consumer group"):
+        call_command("worker")
+    with pytest.raises(CommandError, match="in the board's console"):
+        call_command("dead_letters", "--replay", "all")
 
 
 @on_sqlite

@@ -17,3 +17,4 @@ JOBS = {"sample_service.tasks.note": 1}
 # `board_rules.reading` is type-checked with these settings, and needs this one.
 ARTICLE_URL = ""
 COMMENT_URL = ""
+CONSOLE_HAS_DEAD_LETTERS = False  # The inbox's tests are about other people's projects, which have no console.

@@ -288,6 +288,11 @@ def make_inbox(group: str | None = None) -> Inbox:
 def make_consumers() -> list[GroupConsumer]:
     """Create a consumer for each group, for the worker. Raises ImproperlyConfigured as `make_consumer` does."""
     groups = declared_groups()
+    if len(groups) > 1 and project.console_has_dead_letters():
+        raise ImproperlyConfigured(
+            f"a service of the board has one consumer group, for which the console and purges care, but this one has "
+            f"{', '.join(groups)}; make another service for each further group"
+        )
     inboxes = [make_inbox(group) for group in groups]
     for topic in decoders.topic_names():
         if not any(inbox.reads(topic) for inbox in inboxes):

@@ -4,7 +4,6 @@ import logging
 import threading
 import time
 
-from django.conf import settings
 from django.db import Error, connections
 from django.db.models import Count
 
@@ -15,7 +14,7 @@ from servicekit.inbox.handling import declared_groups
 from servicekit.inbox.letter_rows import open_letters
 from servicekit.inbox.models import database
 from servicekit.runtime.outages import log_failure
-from servicekit.runtime.project import bootstrap_servers
+from servicekit.runtime.project import bootstrap_servers, console_has_dead_letters
 
 log = logging.getLogger(__name__)
 # The import is repeated, because a worker of the last release may still write letters during a rolling upgrade.
@@ -73,6 +72,6 @@ class LetterWatch:
 
 def make_letter_watch() -> LetterWatch | None:
     """Return None without handlers, and in a service of the board, whose console knows which letters staff have dropped."""
-    if not declared_groups() or getattr(settings, "CONSOLE_HAS_DEAD_LETTERS", False):
+    if not declared_groups() or console_has_dead_letters():
         return None
     return LetterWatch(bootstrap_servers())

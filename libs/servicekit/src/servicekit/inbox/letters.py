@@ -11,9 +11,10 @@ from django.utils import timezone
 
 from servicekit.consuming import replaying
 from servicekit.consuming.dead_letters import Failure
-from servicekit.consuming.positions import Step
+from servicekit.consuming.positions import StartRefused, Step
 from servicekit.consuming.records import Record
 from servicekit.db.sqlite_lock import write_lock
+from servicekit.inbox import stored_groups
 from servicekit.inbox.handling import Inbox, declared_groups, make_inbox
 from servicekit.inbox.letter_rows import columns_of, open_letters, record_of
 from servicekit.inbox.models import DeadLetter, database
@@ -35,6 +36,10 @@ def replay(letter: DeadLetter) -> None:
         raise replaying.StillFails(f"no handler belongs to the group {letter.group.name} any more")
     inbox = make_inbox(letter.group.name)
     with guarded():
+        try:  # The letter is also for a handler that has left the group, and it would be closed without that one.
+            stored_groups.refuse_moves(inbox.store.declared)
+        except StartRefused as error:
+            raise replaying.StillFails(str(error)) from None
         whole_letter = open_letters().filter(id=letter.id).first()  # The caller need not have loaded the record.
     if whole_letter is None:
         raise replaying.NoRecord("somebody else has replayed or dropped it meanwhile")

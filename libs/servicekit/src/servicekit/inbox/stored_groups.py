@@ -8,6 +8,7 @@ handler for a type of event and another has gained one. `manage.py inbox_groups`
 import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
 
 from django.db import connections, transaction
 from django.db.models import QuerySet
@@ -45,48 +46,58 @@ def changing() -> Iterator[None]:
         yield
 
 
+@dataclass(frozen=True)
+class Move:
+    """The group `former` has lost a handler for a type of event, and the group called `name` has gained one."""
+
+    event_type: str
+    former: ConsumerGroup
+    name: str
+    is_to_new_group: bool
+
+
+def possible_moves(declared: Declared) -> Iterator[Move]:
+    stored = {group.name: group.handlers or {} for group in groups()}
+    for former in groups().filter(positions__isnull=False).distinct().order_by("name"):
+        for name in sorted(declared.keys() - {former.name}):
+            moved_types = _types_with_more(declared[name], stored.get(name, {}))
+            if former.handlers is not None:  # Those of releases before 2.0 are unknown, so each may be the one that has moved.
+                moved_types &= _types_with_more(former.handlers, declared.get(former.name, {}))
+            yield from (Move(event_type, former, name, name not in stored) for event_type in sorted(moved_types))
+
+
+def refuse_moves(declared: Declared) -> None:
+    """Raise StartRefused if a handler may have changed its group."""
+    for move in possible_moves(declared):
+        raise StartRefused(
+            f"the group {move.name} has a new handler for {move.event_type}, which may be one that the group {move.former} had. "
+            f"Events could then be repeated or lost. {_remedy(move, declared)} "
+            "If the handler is new, run `manage.py inbox_groups --accept`. Then restart the worker"
+        )
+
+
 def register(declared: Declared, *, accepts_moves: bool = False) -> None:
     """Give each declared group a row that lists its handlers. Raises StartRefused if a handler may have changed its group."""
     if dict(groups().filter(name__in=declared).values_list("name", "handlers")) == declared:
         return
     with changing():
-        stored = {group.name: group for group in groups()}
         if not accepts_moves:
-            for former in groups().filter(positions__isnull=False).distinct():
-                _refuse_moves(former, stored, declared)
+            refuse_moves(declared)
         for name, handlers in declared.items():
-            if name in stored:
-                groups().filter(name=name).update(handlers=handlers)
-            else:
+            if not groups().filter(name=name).update(handlers=handlers):
                 groups().create(id=_free_id(name), name=name, handlers=handlers)
-
-
-def _refuse_moves(former: ConsumerGroup, stored: Mapping[str, ConsumerGroup], declared: Declared) -> None:
-    """Raise StartRefused if another group has gained a handler for a type of event for which `former` has lost one."""
-    for name, handlers in declared.items():
-        if name == former.name:
-            continue
-        gained_types = _types_with_more(handlers, (stored[name].handlers or {}) if name in stored else {})
-        # The handlers of releases before 2.0 are unknown, so each may be the one that has moved.
-        lost_types = gained_types if former.handlers is None else _types_with_more(former.handlers, declared.get(former.name, {}))
-        if moved_types := sorted(gained_types & lost_types):
-            raise StartRefused(
-                f"the group {name} has a new handler for {moved_types[0]}, which may be one that the group {former.name} had. "
-                f"Events could then be repeated or lost. {_remedy(former.name, name, declared, is_new=name not in stored)} "
-                "If the handler is new, run `manage.py inbox_groups --accept`. Then restart the worker"
-            )
 
 
 def _types_with_more(handlers: HandlerNames, others: HandlerNames) -> set[str]:
     return {event_type for event_type, names in handlers.items() if set(names) - set(others.get(event_type, ()))}
 
 
-def _remedy(former: str, name: str, declared: Declared, *, is_new: bool) -> str:
-    if not is_new:
+def _remedy(move: Move, declared: Declared) -> str:
+    if not move.is_to_new_group:
         return "If it has moved, first run the earlier code until neither group has lag, and then treat it as new."
-    if former in declared:
-        return f"If it has moved, run `manage.py inbox_groups --copy {former} {name}`."
-    return f"If the group was renamed, run `manage.py inbox_groups --rename {former} {name}`."
+    if move.former.name in declared:
+        return f"If it has moved, run `manage.py inbox_groups --copy {move.former} {move.name}`."
+    return f"If the group was renamed, run `manage.py inbox_groups --rename {move.former} {move.name}`."
 
 
 def _free_id(name: str) -> int:
@@ -103,7 +114,11 @@ def copy(source: ConsumerGroup, name: str, declared: Declared) -> None:
     rows = list(positions().filter(group=source).select_for_update().order_by("topic", "partition"))
     target = groups().create(id=_free_id(name), name=name, handlers=declared[name])
     # From now on, `register` refuses a worker with the earlier code, which would call the moved handlers too.
-    groups().filter(id=source.id).update(handlers=declared.get(source.name, {}))
+    # The source still lists its other handlers, of which some may have moved to a third group.
+    if source.handlers is not None:
+        taken = {name for names in declared[target.name].values() for name in names}
+        left = {event_type: [name for name in names if name not in taken] for event_type, names in source.handlers.items()}
+        groups().filter(id=source.id).update(handlers=left)
     for row in rows:
         row.pk = None  # This makes Django insert a new row.
         row.group_id = target.id

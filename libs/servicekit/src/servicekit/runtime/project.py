@@ -29,6 +29,11 @@ def inbox_group() -> str:
     return getattr(settings, "INBOX_GROUP", "") or f"{service_name()}-inbox"
 
 
+def console_has_dead_letters() -> bool:
+    """Return whether this is a service of the board, whose dead letters staff replay and drop in the console."""
+    return bool(getattr(settings, "CONSOLE_HAS_DEAD_LETTERS", False))
+
+
 def inbox_retry_delays() -> tuple[float, ...]:
     """INBOX_RETRY_DELAYS: the seconds before each retry of a failed event. Raises ImproperlyConfigured if it is invalid."""
     found = getattr(settings, "INBOX_RETRY_DELAYS", (1, 2, 4, 8, 16, 32))

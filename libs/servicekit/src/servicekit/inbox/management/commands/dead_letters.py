@@ -18,6 +18,7 @@ from servicekit.inbox.earlier_letters import import_or_warn
 from servicekit.inbox.handling import declared_groups
 from servicekit.inbox.letter_rows import open_letters
 from servicekit.inbox.models import ConsumerGroup, DeadLetter, database
+from servicekit.runtime.project import console_has_dead_letters
 
 ALL = "all"
 
@@ -34,6 +35,8 @@ class Command(BaseCommand):
         parser.add_argument("--group", metavar="NAME", help="only the letters of this consumer group; by default all")
 
     def handle(self, *args: Any, **options: Any) -> None:
+        if console_has_dead_letters():  # The table does not know which letters staff have dropped there.
+            raise CommandError("this is a service of the board; list, retry and drop its dead letters in the board's console")
         try:
             if warning := import_or_warn():
                 self.stderr.write(warning)

@@ -10,6 +10,7 @@ from django.db.models import ProtectedError
 from servicekit.inbox import stored_groups
 from servicekit.inbox.earlier_letters import import_or_warn
 from servicekit.inbox.handling import check_group_name, declared_handlers
+from servicekit.inbox.letter_rows import open_letters
 from servicekit.inbox.models import ConsumerGroup
 from servicekit.inbox.stored_groups import Declared, groups
 
@@ -28,15 +29,15 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         try:
             declared = declared_handlers()
-            if options["copy"] and (warning := import_or_warn()):  # The copy needs the dead letters of earlier releases too.
-                self.stderr.write(warning)
+            if options["copy"] and (warning := import_or_warn()):
+                raise CommandError(f"the copy needs all dead letters, but {warning}")
             with stored_groups.changing():
                 if options["rename"]:
                     _rename(*options["rename"])
                 elif options["copy"]:
                     _copy(*options["copy"], declared=declared)
                 elif options["accept"]:
-                    stored_groups.register(declared, accepts_moves=True)
+                    _accept(declared)
                 elif options["delete"]:
                     _delete(options["delete"], declared)
             self._list(declared)
@@ -82,6 +83,17 @@ def _copy(old: str, new: str, *, declared: Declared) -> None:
         raise CommandError(f'NEW must be another group that has a handler, as in @handles(…, group="{new}")')
     _free(new)
     stored_groups.copy(source, new, declared)
+
+
+def _accept(declared: Declared) -> None:
+    for move in stored_groups.possible_moves(declared):
+        # A letter's type is empty if it could not be read.
+        if not move.is_to_new_group and open_letters().filter(group=move.former, type__in=("", move.event_type)).exists():
+            raise CommandError(
+                f"the group {move.former} has dead letters, which a handler that has moved to {move.name} would never get; "
+                "replay them with the earlier code, or drop them"
+            )
+    stored_groups.register(declared, accepts_moves=True)
 
 
 def _delete(name: str, declared: Declared) -> None:
