@@ -96,6 +96,10 @@ class DeadLetters:
         }
         return Producer(with_failover(config))
 
+    def close(self) -> None:
+        """Drop the producer, and so its threads and connections. The next letter gets a new one."""
+        self._producer = None
+
     def send(self, message: Message, reason: str, *, is_stored: bool = False) -> None:
         """Send a dead letter, and wait for it. Raises DeadLetterFailed if the broker does not acknowledge it."""
         reason = reason[:REASON_MAX]

@@ -14,6 +14,7 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, Message, TopicPartition
@@ -86,7 +87,7 @@ class GroupConsumer:
         self._group, self._topics, self._projection = group, list(topics), projection
         store = projection.store
         continuity = Continuity(bootstrap_servers, group, store) if isinstance(store, PositionsWithIds) else None
-        dead_letters = DeadLetters(bootstrap_servers, group)
+        self._dead_letters = dead_letters = DeadLetters(bootstrap_servers, group)
         redundant = RedundantRecords(bootstrap_servers, group) if getattr(settings, "SKIPS_REDUNDANT_EVENTS", False) else None
         positions: dict[Partition, int] = {}  # All parts read it, and only the assignment changes it.
         self._overlap = overlap = Overlap(bootstrap_servers, group, store, positions)
@@ -131,7 +132,7 @@ class GroupConsumer:
         store.adopt()
         client_id = store.client_id() if isinstance(store, NamesClient) else self._group
         callbacks = {"on_commit": self._commits.on_commit, "error_cb": self._assignment.on_error}
-        with self._membership.join(stop, client_id, callbacks) as consumer:
+        with closing(self._dead_letters), self._membership.join(stop, client_id, callbacks) as consumer:
             while not stop.is_set() and not is_done() and not self._needs_new_client():
                 self._membership.check_topics(consumer, stop)
                 self._poll_once(consumer, stop)

@@ -28,8 +28,8 @@ class Command(BaseCommand):
         parser.add_argument("--health-port", type=port_number, help="serve /livez and /readyz here")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        # With Django's default logging settings, the worker would log nothing.
-        logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+        # With Django's default logging settings, the worker would log nothing. A thread's name tells its consumer group.
+        logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s [%(threadName)s]")
         guard_against_crash_at_exit()  # Another project's manage.py has not called it.
         self.check(tags=[app_check.TAG])
         if settings.DEBUG:
