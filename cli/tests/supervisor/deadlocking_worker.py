@@ -44,6 +44,6 @@ if __name__ == "__main__":
     port, pids = sys.argv[1:]
     with Path(pids).open("a") as file:
         file.write(f"{os.getpid()}\n")
-    processes.make_worker = lambda: processes.Worker([Component()])
+    processes.make_worker = lambda groups: processes.Worker([Component()])
     sys.argv = ["manage.py", "worker", "--health-port", port]
     command_line.main("deadlocking_worker")

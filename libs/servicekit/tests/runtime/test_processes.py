@@ -271,7 +271,7 @@ class Consumer:
         call(handler, None)
 
 processes.STOP_TIMEOUT_SECONDS = 0.1
-processes.make_worker = lambda: processes.Worker([Consumer()])
+processes.make_worker = lambda groups: processes.Worker([Consumer()])
 call_command("worker")
 """
 
