@@ -32,7 +32,9 @@ def servers():
 
 @pytest.fixture
 def run(servers, monkeypatch, capsys):
-    monkeypatch.setattr(groups, "require_running", lambda data: (SimpleNamespace(bootstrap_servers=servers), None))
+    monkeypatch.setattr(
+        groups, "require_running", lambda data: (SimpleNamespace(bootstrap_servers=servers, services_off=()), None)
+    )
     monkeypatch.setattr(group_watch, "REQUEST_TIMEOUT_SECONDS", 60)
 
     async def two_polls(bootstrap_servers, group_filter):

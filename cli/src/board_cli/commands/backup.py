@@ -27,7 +27,7 @@ from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES, Service
 from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal, working
-from board_cli.upkeep import temporary_workers, uploads
+from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import archive, databases, output, purge_lock, retention
 from board_cli.upkeep.backups.exit_status import INCOMPLETE, NO_ROOM
 
@@ -96,6 +96,8 @@ def _apply_deletions(layout: Layout, terminal: Terminal) -> None:
     """Let the services that are off catch up, so that the backup has no deleted text. If that fails, it is made all the same."""
     if not layout.services_off:
         return
+    from board_cli.upkeep import temporary_workers  # noqa: PLC0415 - other backups need no Kafka client in memory
+
     try:
         running_layout, _ = require_running(layout.data)
         temporary_workers.catch_up(running_layout, terminal)
