@@ -5,7 +5,7 @@ are idempotent, and the event handlers call them again whenever a late event add
 decision, such as `comment:17`. A badge is a member's unseen count. `where` runs a raw SQL condition.
 """
 
-from contextvars import ContextVar
+import threading
 from datetime import datetime, timedelta
 
 from board_rules.mentions import MENTIONS_MAX
@@ -41,8 +41,16 @@ FOLLOWER_KINDS = (Kind.THREAD.value, Kind.POST.value)
 _NOTIFYING_MENTIONS = "text_id = %s AND word <> '' AND NOT is_by_staff ORDER BY id"
 _HAS_MUTED = "SELECT 1 FROM mute WHERE member_id = %s AND article_id = %s AND since <= %s"
 _HAS_UNFOLLOWED = "SELECT 1 FROM follow WHERE member_id = %s AND subject = %s AND NOT is_following AND since <= %s"
-# The last notifier, and the `atomic` block that it was made in.
-_shared: ContextVar[tuple[object, "Notifier"]] = ContextVar("shared notifier")
+
+
+class _Shared(threading.local):
+    """The thread's last notifier, and the `atomic` block that it was made in. A context variable would end with its handler."""
+
+    block: object = None
+    notifier: "Notifier | None" = None
+
+
+_shared = _Shared()
 
 
 def make_notifier() -> "Notifier":
@@ -54,11 +62,9 @@ def make_notifier() -> "Notifier":
     if not connection.in_atomic_block:
         return _new_notifier()
     block = connection.atomic_blocks[-1]
-    last_block, notifier = _shared.get((None, None))
-    if notifier is None or last_block is not block:
-        notifier = _new_notifier()
-        _shared.set((block, notifier))
-    return notifier
+    if _shared.notifier is None or _shared.block is not block:
+        _shared.notifier, _shared.block = _new_notifier(), block
+    return _shared.notifier
 
 
 def _new_notifier() -> "Notifier":
