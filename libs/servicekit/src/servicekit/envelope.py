@@ -202,7 +202,11 @@ def decode(value: bytes | None, types: Container[str] = DECLARED) -> Envelope:
 
     Raises UnknownType if its type is not in `types`, NewerVersion if its data is too new, and BadEvent if it is invalid.
     """
-    return with_declared_data(Envelope(**read_attributes(parse_object(value), types, dict)))
+    return with_declared_data(Envelope(**read_attributes(parse_object(value), types, _defaults_without_record)))
+
+
+def _defaults_without_record() -> dict[str, str]:
+    return {"subject": "", "time": format_time(datetime.now(UTC))}
 
 
 def with_declared_data(envelope: Envelope) -> Envelope:
@@ -222,7 +226,7 @@ def with_declared_data(envelope: Envelope) -> Envelope:
 def read_attributes(fields: dict[str, Any], types: Container[str], defaults: Callable[[], Mapping[str, str]]) -> dict[str, Any]:
     """Validate a parsed event, and return the arguments for its `Envelope`. Its `data` may be bytes, as in binary mode.
 
-    For a type that is not in KINDS, a missing `subject` or `time` is taken from `defaults()`, or else is empty or now.
+    For a type that is not in KINDS, a missing `subject` or `time` is taken from `defaults()`.
     """
     event_type = _type_of(fields)
     if event_type not in types:
@@ -232,8 +236,12 @@ def read_attributes(fields: dict[str, Any], types: Container[str], defaults: Cal
     _check_attributes(fields, kind)
     data = _read_data(fields)
     if kind is None:
-        fallbacks = {"subject": "", "time": format_time(datetime.now(UTC)), "dataversion": 1, "correlationid": str(uuid.uuid4())}
-        fields = {**fallbacks, **defaults(), **{name: value for name, value in fields.items() if value is not None}}
+        fields = {"dataversion": 1} | {name: value for name, value in fields.items() if value is not None}
+        # Most events lack nothing, and making these values would take a large part of the time.
+        if "subject" not in fields or "time" not in fields:
+            fields = {**defaults(), **fields}
+        if "correlationid" not in fields:
+            fields["correlationid"] = str(uuid.uuid4())
         data = {} if data is None else data
     else:
         data = _validated_data(kind.type, fields, data)
