@@ -45,7 +45,7 @@ RUN python3 -c 'from tinykraft.log.walk_loader import FORM, IS_COMPILED; assert 
 # Only docker-compose.yml runs these.
 FROM runtime AS scripts
 COPY deploy/compose/scripts /opt/board/scripts
-COPY cli/src/board_cli/processes/container_parent.py /opt/board/
+COPY cli/src/board_cli/running/processes/container_parent.py /opt/board/
 RUN sed -i 's/\r$//' /opt/board/scripts/* && chmod -R 755 /opt/board
 
 # It has the scripts of apache/kafka and confluentinc/cp-kafka that Testcontainers calls and edits (ADR 0105).

@@ -11,6 +11,7 @@ x-environment: &environment
     /checkout/libs/cluster/src:\
     /checkout/libs/events/src:\
     /checkout/libs/lessons/src:\
+    /checkout/libs/rules/src:\
     /checkout/libs/servicekit/src:\
     /checkout/libs/wire/src:\
     /checkout/services/web/src:\
@@ -34,7 +35,7 @@ x-reloading: &reloading
   environment:
     <<: *environment
     BOARD_DEBUG: "on"
-    PYTHONBREAKPOINT: board_cli.processes.foreground.enter_debugger
+    PYTHONBREAKPOINT: board_cli.running.processes.foreground.enter_debugger
   init: true
   # For breakpoint(): docker compose attach NAME
   stdin_open: true

@@ -33,7 +33,7 @@ plugins:
   - mkdocstrings:
       handlers:
         python:
-          paths: [broker/src, libs/celery/src, libs/cluster/src, libs/events/src, libs/servicekit/src, libs/wire/src, tests/support]
+          paths: [broker/src, libs/celery/src, libs/cluster/src, libs/events/src, libs/rules/src, libs/servicekit/src, libs/wire/src, tests/support]
           options:
             allow_inspection: false # the source is read, never imported
             docstring_style: null
@@ -171,6 +171,7 @@ nav:
           - wire: libs/wire/README.md
           - cluster: libs/cluster/README.md
           - lessons: libs/lessons/README.md
+          - rules: libs/rules/README.md
           - cli: cli/README.md
           - Compose files: deploy/compose/README.md
           - simulation: simulation/README.md

@@ -52,10 +52,10 @@ class Board(EmbeddedBoard):
 
 def switches():
     """Return, for each cache, the attribute to replace in order to turn it off."""
-    from board_web.caching.shared import Shared  # noqa: PLC0415 - Django has to be set up first
-    from board_web.clients import comment_cache, http, like_cache  # noqa: PLC0415
-    from board_web.markup import markdown  # noqa: PLC0415
-    from board_web.pages.templatetags import board as tags  # noqa: PLC0415
+    from board_web.forum.pages.templatetags import board as tags  # noqa: PLC0415
+    from board_web.gateway.caching.shared import Shared  # noqa: PLC0415 - Django has to be set up first
+    from board_web.shared.clients import comment_cache, http, like_cache  # noqa: PLC0415
+    from board_web.shared.markup import markdown  # noqa: PLC0415
     from django.templatetags.cache import CacheNode  # noqa: PLC0415
 
     def fetch_page(url, user, query):
@@ -76,8 +76,8 @@ def without_each_cache(board, article_id, member, rounds):
     """Print the cost of the post's page in each of CASES, with all caches on and with each one turned off."""
     os.environ |= board.layout.service_env(SERVICES["web"]) | {"DJANGO_SETTINGS_MODULE": "board_web.settings"}
     django.setup()
-    from board_web.caching import shared, store  # noqa: PLC0415
-    from board_web.clients import http  # noqa: PLC0415
+    from board_web.gateway.caching import shared, store  # noqa: PLC0415
+    from board_web.shared.clients import http  # noqa: PLC0415
     from django.conf import settings  # noqa: PLC0415
     from django.core.management import call_command  # noqa: PLC0415
     from django.test import Client  # noqa: PLC0415

@@ -25,7 +25,7 @@ from simulation.scenario import KINDS
 
 WEB, DIST = ROOT / "playground/web", ROOT / "dist"
 SCRIPTS = ("map.js", "lesson.js", "worker.js", "live.js", "replay.js", "examples.js")
-BOARD_STYLES = ROOT / "services/web/src/board_web/pages/static/styles"
+BOARD_STYLES = ROOT / "services/web/src/board_web/forum/pages/static/styles"
 EXAMPLES = {"en": ROOT / "docs/examples.md", "ko": ROOT / "docs/examples.ko.md"}
 EXAMPLE = re.compile(r"```python\n(.*?)```\n\n```text\n(.*?)```\n", re.DOTALL)
 # Block quotes in the examples document are notes for readers of the manual, and are left out of the page.

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from board_cli.errors import CliError
-from board_cli.processes.activity import wait_for_exit
+from board_cli.running.processes.activity import wait_for_exit
 from board_cli.terminal import Terminal, working
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -18,10 +18,10 @@ from suites import STYLE_RULES
 BIN = Path(sys.executable).parent
 # Django packages get one mypy run each, because each service has its own settings module.
 DJANGO = {
-    "libs/servicekit/src libs/events/src/board_rules libs/events/tests/mistakes.py": "sample_service.settings",
+    "libs/servicekit/src libs/rules/src libs/events/tests/mistakes.py": "sample_service.settings",
     **{f"services/{service.name}/src": f"{service.package}.settings" for service in SERVICES.values()},
 }
-TEMPLATES = sorted(path.relative_to(ROOT) for path in ROOT.glob("services/*/src/*/*/templates/**/*.html"))
+TEMPLATES = sorted(path.relative_to(ROOT) for path in ROOT.glob("services/*/src/*/**/templates/**/*.html"))
 SETTINGS = {
     # The settings need a database URL, but the database is never opened.
     "DATABASE_URL": "sqlite:////dev/null",

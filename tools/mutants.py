@@ -28,7 +28,7 @@ from suites import SUITES
 
 ROOT = Path(__file__).resolve().parents[1]
 CORES = ("raft", "controller", "replication", "log", "coordinator", "group", "share", "transaction", "authorizer")
-KIT, WEB, READING = "libs/servicekit/src/servicekit", "services/web/src/board_web", "libs/events/src/board_rules/reading/*"
+KIT, WEB, READING = "libs/servicekit/src/servicekit", "services/web/src/board_web", "libs/rules/src/board_rules/reading/*"
 WITHOUT_POSTGRESQL = ("-k", "not postgresql")
 
 
@@ -55,7 +55,7 @@ TARGETS = {
         [READING, *paths_in("services/comment/src/comment", "articles.py moderation.py services.py")],
         ["services/comment/tests", *WITHOUT_POSTGRESQL],
     ),
-    "rules": ([READING], ["libs/events/tests/test_reading_policy.py"]),
+    "rules": ([READING], ["libs/rules/tests/test_reading_policy.py"]),
     "popular": ([READING], [*paths_in("services/popular/tests", "test_lease.py test_private.py"), *WITHOUT_POSTGRESQL]),
     "read-view": ([READING], ["services/read-view/tests/test_private.py", *WITHOUT_POSTGRESQL]),
     "web": (

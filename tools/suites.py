@@ -107,6 +107,7 @@ SUITES = (
     Suite("playground", "unit", "playground/tests", cpu_bound=True),
     Suite("wire", "unit", "libs/wire/tests", cpu_bound=True),
     Suite("events", "unit", "libs/events", cpu_bound=True),
+    Suite("rules", "unit", "libs/rules/tests", cpu_bound=True),
     Suite("lessons", "unit", "libs/lessons/tests", cpu_bound=True),
     # The benchmarks import the browser driver, which the quick tier does not install.
     Suite("bench", "unit", "bench/tests", FULL, cpu_bound=True),

@@ -14,8 +14,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from board_cli.clients.groups import group_lags
-from board_cli.clients.people import log_in
+from board_cli.running.clients.groups import group_lags
+from board_cli.running.clients.people import log_in
 from running_board import EmbeddedBoard
 from waiting import wait_until
 

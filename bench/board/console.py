@@ -20,8 +20,8 @@ from urllib.parse import urlsplit
 
 from board_cli.drills import drill_lock
 from board_cli.drills.journal import Journal
-from board_web.console.offsets import store
-from board_web.valkey_names import SAMPLER_WORKING, SNAPSHOTS_WANTED
+from board_web.base.valkey_names import SAMPLER_WORKING, SNAPSHOTS_WANTED
+from board_web.kafka.console.offsets import store
 from browser.visitor import BrowserMissing, Visitor, open_chromium
 from confluent_kafka import ElectionType
 from confluent_kafka.admin import AdminClient

@@ -34,7 +34,7 @@ BOUNDS = dict.fromkeys((NOTIFICATION, MAIL, PASSWORD), 5.0)
 FILL = {
     "web": """
 from board_web.accounts.models import User
-from board_web.mail.models import Subscription
+from board_web.forum.mail.models import Subscription
 users = User.objects.bulk_create(
     User(id=n, name=f"member{n}", folded_name=f"member{n}", email=f"member{n}@example.org", created_at=now()) for n in ids
 )

@@ -12,7 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import requests
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS
 from running_board import ORIGINS, RunningBoard
 from waiting import wait_until

@@ -21,8 +21,8 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import requests
-from board_cli.clients.api import Board
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.api import Board
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import SERVICES
 from board_events.topics import ARTICLE_TOPIC
 from board_topics import create_topics

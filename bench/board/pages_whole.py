@@ -26,7 +26,7 @@ START = "start, x one without fork servers, search and notification"
 BOUNDS = {MEMORY: 450, IDLE: 1.5, START: 1}
 UP = "import sys; from board_cli.__main__ import main; sys.exit(main())"
 UP_BASELINE = f"""
-from board_cli.processes import parenthood
+from board_cli.running.processes import parenthood
 from board_cli.services import SERVICES
 parenthood.can_adopt = lambda: False
 del SERVICES["search"], SERVICES["notification"]

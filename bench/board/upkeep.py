@@ -17,9 +17,9 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import requests
-from board_cli.clients.groups import wait_for_groups
-from board_cli.clients.people import log_in
 from board_cli.commands.seed import import_records
+from board_cli.running.clients.groups import wait_for_groups
+from board_cli.running.clients.people import log_in
 from board_cli.sample.history import EPOCH_MS, LOW_BITS, Record
 from board_cli.sample.texts import chosen, comments, names, posts
 from board_cli.services import GROUPS, TOPICS

@@ -25,6 +25,7 @@ MEMBERS = (
     "libs/wire",
     "libs/cluster",
     "libs/lessons",
+    "libs/rules",
     "broker",
     "libs/events",
     "libs/servicekit",

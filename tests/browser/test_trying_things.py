@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import log_guard
 import pytest
-from board_cli.clients.groups import group_positions
+from board_cli.running.clients.groups import group_positions
 from board_cli.services import BUILT_IN_GROUPS
 from browser.accessibility import violations
 from browser.conftest import NewVisitor

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import log_guard
 import pytest
-from board_cli.processes.log_files import readable
+from board_cli.running.processes.log_files import readable
 from board_cli.services import ROOT, SERVICES
 from expected_outages import START_AND_STOP
 from ordering import run_last_in_file

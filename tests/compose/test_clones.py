@@ -64,7 +64,7 @@ class Machine:
     def clone(self, name: str) -> Clone:
         root = self.directory / name
         shutil.copytree(ROOT / "deploy", root / "deploy", ignore=_notes, dirs_exist_ok=True)
-        for file in ("docker-compose.yml", "Dockerfile", "cli/src/board_cli/processes/container_parent.py"):
+        for file in ("docker-compose.yml", "Dockerfile", "cli/src/board_cli/running/processes/container_parent.py"):
             (root / file).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / file, root / file)
         return self.tidied(Clone(root))

@@ -22,7 +22,7 @@ from pathlib import Path
 import log_guard
 import pytest
 import requests
-from board_cli.clients.groups import group_positions
+from board_cli.running.clients.groups import group_positions
 from board_cli.services import GROUPS, SERVICES
 from board_lessons import tools
 from board_lessons.drills import DRILLS

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 from board_cli.drills import boards
-from board_cli.processes.container_parent import PORT
+from board_cli.running.processes.container_parent import PORT
 from expected_outages import expect_drill
 from waiting import wait_until
 
@@ -16,7 +16,7 @@ from .drilling import assert_as_claimed, latest_run, lessons_with_a_button, new_
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(1800)]
 WITH_PARENT = (*BROKERS, "broker-4", "popular", "popular-worker", "read-view-worker", "search-worker", "notification-worker")
-SET_MODE = "from board_web.site.current import current; current.change(mode={!r})"
+SET_MODE = "from board_web.base.site.current import current; current.change(mode={!r})"
 
 
 @pytest.mark.parametrize("name", boards.under_compose(has_own_brokers=True))

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.sample.ledger import read_ledgers
 from board_cli.services import GROUPS, SERVICES
 from expected_outages import expect_broker_outage, expect_service_outage, expect_valkey_outage

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 from add_a_field import PAGE, add_the_field
+from board_cli.running.startup.stores import make_keys
 from board_cli.services import ROOT
-from board_cli.startup.stores import make_keys
 from board_events.fields import POST_TEXTS
 from exercises import apply_diff, is_diff, parse_diff, start_command, steps_of
 from getting_started import PYTHON

@@ -19,7 +19,7 @@ from typing import Any
 import log_guard
 import pytest
 import requests
-from board_cli.clients.groups import group_positions, wait_for_groups
+from board_cli.running.clients.groups import group_positions, wait_for_groups
 from board_cli.services import GROUPS
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, PARTITIONS, USER_TOPIC
 from board_topics import READERS_OF_USERS

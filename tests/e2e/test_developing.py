@@ -26,7 +26,7 @@ pytestmark = pytest.mark.timeout(600)
 SERVICE = "word-count"
 WORKER = "word-count worker"
 SOURCE = "services/word-count/src/word_count"
-PAGES = "services/web/src/board_web/pages"
+PAGES = "services/web/src/board_web/forum/pages"
 COUNTING = "    words = len("
 BROWSER = {"Accept": "text/html,*/*;q=0.8"}
 

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from board_cli.clients.groups import group_positions
+from board_cli.running.clients.groups import group_positions
 from board_cli.services import ROOT
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic

@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from board_cli.clients import queues
+from board_cli.running.clients import queues
 from board_cli.services import SERVICES
 from confluent_kafka.admin import AdminClient
 from expected_outages import expect_repairs

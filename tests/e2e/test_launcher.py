@@ -4,7 +4,7 @@
 """
 
 import pytest
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS
 from board_topics import READERS_OF_USERS
 from peers.apache_kafka import tool

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 import requests
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
 from confluent_kafka import OFFSET_END, TopicPartition
 from confluent_kafka.admin import AdminClient

@@ -14,7 +14,7 @@ import log_guard
 import pytest
 import requests
 from board_cli.drills import drill_lock
-from board_cli.processes.log_rotation import LOG_BYTES_MAX
+from board_cli.running.processes.log_rotation import LOG_BYTES_MAX
 from board_cli.services import SERVICES
 from redis import Redis
 from running_board import embedded_board

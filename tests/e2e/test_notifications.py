@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 import requests
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
 from board_cli.upkeep.republishing import follow
 from running_board import EmbeddedBoard, embedded_board, given_board

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import log_guard
 import pytest
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
 from running_board import ANSWER_TIMEOUT_SECONDS, COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board, given_board
 from suites import SOAK

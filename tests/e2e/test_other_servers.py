@@ -111,7 +111,7 @@ def test_board_that_becomes_private_is_closed_to_guests_and_to_revoked_tokens(bo
 
 def test_web_knows_that_staff_have_chosen_a_club(board):
     """That choice is in the database, and a club's console is for staff only."""
-    choose = "from board_web.site.current import current; current.change(mode='{}')"
+    choose = "from board_web.base.site.current import current; current.change(mode='{}')"
     board.must("manage", "web", "shell", "--no-imports", "-c", choose.format("club"))
     try:
         with serving(board, "web", PLAIN_WSGI) as url:

@@ -23,10 +23,10 @@ from pathlib import Path
 import log_guard
 import pytest
 import requests
-from board_cli.clients.groups import wait_for_groups
 from board_cli.deployment.purge_record import Record
+from board_cli.running.clients.groups import wait_for_groups
+from board_cli.running.startup.partitions import HISTORY_TOPIC
 from board_cli.services import GROUPS, SERVICES, TOPICS
-from board_cli.startup.partitions import HISTORY_TOPIC
 from board_cli.upkeep.purging import cluster, reading
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, ResourceType

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS
 from expected_outages import expect_lost_data, expect_outage
 from log_faults import REPAIR_SECONDS, repairs, wait_for_repairs

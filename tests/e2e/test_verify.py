@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager
 from typing import Any
 
 import pytest
-from board_cli.clients.groups import wait_for_groups
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.sample.ledger import Entry, Ledger
 from board_cli.services import GROUPS, SERVICES
 from board_cli.upkeep.republishing import follow

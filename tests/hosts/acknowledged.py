@@ -10,9 +10,9 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from board_cli.clients.records import records
 from board_cli.deployment import kafka_clients
-from board_cli.startup.partition_recovery import offsets
+from board_cli.running.clients.records import records
+from board_cli.running.startup.partition_recovery import offsets
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 from waiting import TIMEOUT_SECONDS, wait_until

@@ -13,10 +13,10 @@ from dataclasses import dataclass, field, replace
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.ports import HOST
 from board_cli.deployment.process_spec import ProcessSpec
-from board_cli.processes.child import Child
+from board_cli.running.processes.child import Child
+from board_cli.running.startup import prepare, stores
+from board_cli.running.startup.preconditions import check_data_directory
 from board_cli.services import SERVICES, Service
-from board_cli.startup import prepare, stores
-from board_cli.startup.preconditions import check_data_directory
 from hosts.network import Host, Network
 from running_board import NO_LIMITS, RunningBoard
 from tinykraft_cluster.snapshots import NoResponse, take_snapshot

@@ -305,7 +305,7 @@ class BoardLedger:
             _wait_for("no comment without a mail", lambda: self._not_mailed(words), [], CLAIMED_MAIL_SECONDS)
 
     def _mail_key(self, comment_id: str) -> str:
-        """Return the key by which web records the author's mail about a comment (`board_web.mail.mailer.key_of`)."""
+        """Return the key by which web records the author's mail about a comment (`board_web.forum.mail.mailer.key_of`)."""
         return hashlib.sha256(f"{self._board.person(AUTHOR)[0]} comment:{comment_id}".encode()).hexdigest()
 
     def _mails_with(self, word: str) -> int:

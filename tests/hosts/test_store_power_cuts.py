@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 from board_cli.deployment import clubs, first_location
 from board_cli.deployment.layout import Layout
+from board_cli.running.startup import stores
 from board_cli.services import ROOT, SERVICES
-from board_cli.startup import stores
 from board_cli.upkeep.purging import files
 from hosts.disks import Disk
 from hosts.network import Network
@@ -101,7 +101,7 @@ def test_a_change_of_an_upload_survives(disk: Disk, tmp_path: Path, change: str)
 import sys, django
 from django.core.files.base import ContentFile
 django.setup()
-from board_web.uploads import operations
+from board_web.shared.uploads import operations
 storage = operations.storage_at(sys.argv[1])
 storage.save('pictures/1/a', ContentFile(b'old'))
 storage.save('pictures/1/b', ContentFile(b'other'))

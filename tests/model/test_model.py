@@ -68,7 +68,7 @@ PLANTED_CACHE_BUGS = {
 }
 # The index of viewed posts uses the Valkey key that marks open pages, which exists only while a stream is open.
 PLANTED_VIEWERS_BUG = (
-    "from board_web.counting import viewers; usual = viewers.arguments; "
+    "from board_web.forum.counting import viewers; usual = viewers.arguments; "
     "viewers.arguments = lambda *given, usual=usual: (found := usual(*given)) and ['board_web:pages-open', *found[1:]]"
 )
 # Only a bound: a planted fault of the cache is mostly found within ten steps.

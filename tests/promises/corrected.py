@@ -18,8 +18,8 @@ from datetime import timedelta
 from django.utils import timezone
 from board_web.accounts import renaming
 from board_web.accounts.models import FormerName, User
-from board_web.importing import authors, giving
-from board_web.importing.models import Author
+from board_web.club.importing import authors, giving
+from board_web.club.importing.models import Author
 staff, member = User.objects.get(name={WRITER!r}), User.objects.get(name={OLD_NAME!r})
 renaming.change_as_staff(member, {NEW_NAME!r}, by=staff)
 assert FormerName.objects.update(reserved_until=timezone.now() + timedelta(days=36500)) == 1

@@ -12,12 +12,12 @@ from running_board import RunningBoard
 
 Json = dict[str, Any]
 STORE = """
-from board_web.counting.importing import views_import
+from board_web.forum.counting.importing import views_import
 from django.utils import timezone
 views_import([{{"article_id": "{post}", "view_count": 5, "viewer_count": 3, "counted_at": timezone.now()}}])
 """
 READ = """
-from board_web.counting.models import Views
+from board_web.forum.counting.models import Views
 print(Views.objects.get(article_id={post}).viewer_count)
 """
 

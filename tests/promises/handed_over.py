@@ -26,8 +26,8 @@ poll_backfill.publish_batch()
 """
 GIVE = f"""
 from board_web.accounts.models import User
-from board_web.importing import giving
-from board_web.importing.models import Author
+from board_web.club.importing import giving
+from board_web.club.importing.models import Author
 giving.give(Author.objects.get(name={AUTHOR!r}), User.objects.get(name={ACCOUNT["name"]!r}), by=User.objects.get(name={WRITER!r}))
 """
 # A notification is kept for 90 days, and until then `./board verify` expects it at its decision's time. So a copy outlives it.

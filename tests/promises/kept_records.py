@@ -16,8 +16,8 @@ Json = dict[str, Any]
 STORE = f"""
 from django.utils import timezone
 from board_web.accounts.models import Invitation, User
-from board_web.importing import authors, erasing
-from board_web.mail import pacing
+from board_web.club.importing import authors, erasing
+from board_web.forum.mail import pacing
 author = authors.author_for(name="Gil Old", address="secretary@example.org", time=timezone.now())
 erasing.author_erase(author, by=User.objects.get(name={WRITER!r}), reason="asked for it")
 pacing.set_daily_budget(4321)

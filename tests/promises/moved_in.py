@@ -41,7 +41,7 @@ ARCHIVE = [
 SEND = f"""
 from contextlib import suppress
 from board_web.accounts.models import User
-from board_web.mail import mailer
+from board_web.forum.mail import mailer
 user = User.objects.get(name={WRITER!r})
 for cause in causes:
     with suppress(mailer.Deferred), mailer.Mailer() as server:
@@ -53,9 +53,9 @@ from datetime import timedelta
 from pathlib import Path
 from django.conf import settings
 from django.utils import timezone
-from board_cli.clients.notes import note_failed_backup
+from board_cli.running.clients.notes import note_failed_backup
 from board_web.accounts.models import Invitation
-from board_web.mail.models import SentMail
+from board_web.forum.mail.models import SentMail
 later = timezone.now() + timedelta(days=36500)
 assert Invitation.objects.update(expires_at=later, email={ADDRESS!r}) == SentMail.objects.update(waits_until=later) == 1
 if settings.DATA_DIRECTORY:

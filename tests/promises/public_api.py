@@ -27,8 +27,8 @@ LOWER_LIMITS = {"minimum": "number", "minLength": "string", "minItems": "array"}
 UPPER_LIMITS = {"maximum": "number", "maxLength": "string", "maxItems": "array"}
 JOIN = """
 import json, sys
-from board_web.api_docs import joining
-from board_web.gateway import routes
+from board_web.forum.api_docs import joining
+from board_web.gateway.routing import routes
 print(json.dumps(joining.join(routes.services(), json.load(sys.stdin))))
 """
 

@@ -22,14 +22,14 @@ NAME, ACCENT, MAIL_PASSWORD = "산악회 Hikers", "plum", "relay after commit"
 # The first releases with this module had it at the top of the package.
 IMPORT_SMTP = """
 try:
-    from board_web.mail import smtp
+    from board_web.forum.mail import smtp
 except ImportError:
     from board_web import smtp
 """
 # The form would send a test message first. The server is never used, because BOARD_SMTP_URL takes precedence.
 STORE_MODE_AND_MAIL_SERVER = f"""{IMPORT_SMTP}
 from django.test import override_settings
-from board_web.site.current import current
+from board_web.base.site.current import current
 current.change(mode="club")
 with override_settings(SMTP=None):
     smtp.store(smtp.Server("127.0.0.1", 2525, smtp.STARTTLS, "hikers", "board@example.org", {MAIL_PASSWORD!r}))
@@ -37,8 +37,8 @@ with override_settings(SMTP=None):
 # No page shows the mail server's password, which is encrypted with the board's secret key.
 PRINT_STORED = f"""{IMPORT_SMTP}
 import json, re
-from board_web.site.current import current
-from board_web.staff import health_notes
+from board_web.base.site.current import current
+from board_web.club.staff import health_notes
 has_note = bool(re.search(r"[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}}", health_notes.backup().text))
 print(json.dumps({{"mode": current.load().mode, "mail_server": smtp.stored().arguments(), "knows_backup": has_note}}))
 """

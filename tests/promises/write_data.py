@@ -107,7 +107,7 @@ def answers(board: RunningBoard, story: Json) -> Json:
 
 def tell_club_story(board: RunningBoard, services: Services) -> Json:
     """The parts of the story that need workers, as far as the release has their features."""
-    if not (services.checkout / "libs/events/src/board_rules/reading").exists():
+    if not (services.checkout / "libs/rules/src/board_rules/reading").exists():
         return {"club": club.tell_story(board, services) | {"has_mail": has_mail_task(services)}}
     private = private_club.tell_story(board, services)
     return {"club": club.tell_story(board, services), "private": private_club.record(board, private)}
@@ -120,7 +120,7 @@ def has_mail_task(services: Services) -> bool:
 
 def has_site_settings(services: Services) -> bool:
     """The staff area, where the site's look and its mail server are set, came with format 13."""
-    return (services.checkout / "services/web/src/board_web/staff").exists()
+    return (services.checkout / "services/web/src/board_web/club/staff").exists()
 
 
 def has_polls(services: Services) -> bool:

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from board_web.personal.export_schema import ExportOutput
+from board_web.club.personal.export_schema import ExportOutput
 from rest_framework import serializers
 
 # All other simple fields are strings.

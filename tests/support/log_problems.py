@@ -36,7 +36,7 @@ class Problem:
 
 
 def find_problems(process: str, lines: Iterable[str]) -> list[Problem]:
-    """`lines` are those of `board_cli.processes.log_files`, which turns a service's JSON into text."""
+    """`lines` are those of `board_cli.running.processes.log_files`, which turns a service's JSON into text."""
     messages: list[list[str]] = []
     is_in_problem = False
     for line in lines:

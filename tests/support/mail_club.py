@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 from board_web.accounts.models import User
-from board_web.clients import board
-from board_web.mail import smtp
-from board_web.mail.mail_collector import make_mail_collector
-from board_web.mail.models import MailItem
-from board_web.notifications import service
+from board_web.forum.mail import smtp
+from board_web.forum.mail.mail_collector import make_mail_collector
+from board_web.forum.mail.models import MailItem
+from board_web.forum.notifications import service
+from board_web.shared.clients import board
 from mail_server import MailServer
 from page_visitor import Visitor
 from servicekit.envelope import format_time

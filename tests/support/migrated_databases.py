@@ -15,8 +15,8 @@ from pathlib import Path
 from unittest import mock
 
 from board_cli.deployment.layout import Layout
+from board_cli.running.startup import stores
 from board_cli.services import SERVICES
-from board_cli.startup import stores
 
 VARIABLE = "BOARD_TEST_DATABASES"
 # These decide whether a new board is a club, for which the first migration stores other rows.

@@ -20,7 +20,7 @@ from servicekit.envelope import Envelope, encode
 from servicekit.projections.projecting import configured_projection, live_store
 from servicekit.projections.reads import Ranking
 from servicekit.projections.store import ProjectionStore
-from servicekit.runtime.processes import Component
+from servicekit.worker.processes import Component
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
 

@@ -25,7 +25,7 @@ import migrated_databases
 import requests
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKERS
-from board_cli.processes.log_files import LogReader
+from board_cli.running.processes.log_files import LogReader
 from board_cli.services import ROOT, SERVICES
 from expected_outages import START_AND_STOP, expect_change_of_brokers, expect_drill, expect_lost_data, expect_outage
 from tinykraft.testing.ports import claim_all

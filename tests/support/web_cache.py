@@ -16,7 +16,7 @@ from django.http import HttpResponse
 from django.test.client import ClientHandler
 from peers.valkey import ValkeyServer
 from servicekit.outbox import changes
-from servicekit.rest.serving.asgi import response_start
+from servicekit.serving.asgi import response_start
 from waiting import wait_until
 
 FOREVER_SECONDS = 600
@@ -25,7 +25,8 @@ Environ = dict[str, Any]
 
 @pytest.fixture
 def web_cache(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    from board_web.caching import follower, guest_pages, shared, store
+    from board_web.forum.pages import guest_pages
+    from board_web.gateway.caching import follower, shared, store
 
     settings.VALKEY_URL, settings.RESPONSE_CACHE = server.url, True
     for module, name in ((store, "TTL_SECONDS"), (follower, "TIMEOUT_SECONDS"), (changes, "TIMEOUT_SECONDS")):
@@ -52,8 +53,8 @@ def is_hit(response: HttpResponse) -> bool:
 @contextmanager
 def _following() -> Iterator[asyncio.AbstractEventLoop]:
     """Read the feed in the event loop of another thread, as a process of web does beside the threads of its views."""
-    from board_web.caching.follower import follower
-    from board_web.live.feed import Feed
+    from board_web.gateway.caching.follower import follower
+    from board_web.shared.live.feed import Feed
 
     loop = asyncio.new_event_loop()
     task = loop.create_task(Feed(0, cache=follower).run())
@@ -78,7 +79,7 @@ def _respond(loop: asyncio.AbstractEventLoop, environ: Environ, ask_django: Call
 
     Django runs in the test's thread, so that the test can capture its queries.
     """
-    from board_web.caching.layer import ResponseCache
+    from board_web.gateway.caching.layer import ResponseCache
 
     missed, fresh, messages = Future(), Future(), []
 

@@ -4,7 +4,7 @@ import json
 import uuid
 from datetime import timedelta
 
-from board_web.personal.retry_sweeper import KINDS
+from board_web.club.personal.retry_sweeper import KINDS
 from servicekit.outbox import tasks
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now

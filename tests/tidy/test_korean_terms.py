@@ -11,7 +11,7 @@ TEXTS = (
     "cli/src/board_cli/drills/texts.py",
     "cli/src/board_cli/commands/drill.py",
     "playground/web/texts.json",
-    "services/web/src/board_web/pages/locale/ko/LC_MESSAGES/django.po",
+    "services/web/src/board_web/forum/pages/locale/ko/LC_MESSAGES/django.po",
 )
 
 

@@ -16,9 +16,11 @@ from log_problems import Problem, find_problems
 from running_board import LogFiles
 
 TRACEBACK = ["Traceback (most recent call last):", '  File "views.py", line 3, in page', "KeyError: 'title'"]
-WRONG_TYPE = "WARNING board_web.counting.reading: views are not counted: WRONGTYPE Operation against a key"
-REFUSED = "WARNING board_web.counting.reading: views are not counted: Error 111 connecting to 127.0.0.1:6379. Connection refused."
-TIMEOUT = "WARNING board_web.counting.reading: views are not counted: Timeout reading from socket"
+WRONG_TYPE = "WARNING board_web.forum.counting.reading: views are not counted: WRONGTYPE Operation against a key"
+REFUSED = (
+    "WARNING board_web.forum.counting.reading: views are not counted: Error 111 connecting to 127.0.0.1:6379. Connection refused."
+)
+TIMEOUT = "WARNING board_web.forum.counting.reading: views are not counted: Timeout reading from socket"
 
 
 def json_line(level: str, message: str, **more: str) -> str:
@@ -36,7 +38,7 @@ def unexpected(lines: list[str], *, process: str = "web") -> list[str]:
 @pytest.mark.parametrize(
     "line",
     [
-        "2026-01-08T15:00:00.123+00:00 WARNING board_web.live: no updates",
+        "2026-01-08T15:00:00.123+00:00 WARNING board_web.shared.live: no updates",
         "2026-01-08 15:00:00,123 ERROR servicekit.outbox: no relay",
         "[2026-01-08 15:00:00,123] CRITICAL the disk has failed (tinykraft.node)",
         "[2026-01-08 15:00:00,123: WARNING/MainProcess] Celery's own format",

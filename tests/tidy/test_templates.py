@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-TEMPLATES = sorted(ROOT.glob("services/*/src/*/*/templates/**/*.html"))
+TEMPLATES = sorted(ROOT.glob("services/*/src/*/**/templates/**/*.html"))
 LINE_LENGTH_MAX = 130
 # A path that begins a quoted value, or that follows `next=` or a branch of an `if` inside a link's attribute.
 LITERAL_PATH = re.compile(r"""=\s*["']/|(?:href|action)="[^"]*?(?:next=|{% (?:if|elif|else)\b[^%]*%})\s*/""")

@@ -17,7 +17,7 @@ from redis.commands.core import CoreCommands
 from servicekit.runtime.valkey_names import Note
 
 ROOT = Path(__file__).resolve().parents[2]
-SOURCES = ("services/*/src", "libs/servicekit/src", "libs/events/src", "cli/src")
+SOURCES = ("services/*/src", "libs/servicekit/src", "libs/rules/src", "cli/src")
 FILES = sorted(path for source in SOURCES for path in ROOT.glob(f"{source}/**/*.py"))
 SETTINGS = {path.parent.name: path.read_text("utf-8") for path in ROOT.glob("services/*/src/*/settings.py")}
 CHOICES = {
@@ -229,4 +229,6 @@ def test_no_other_file_builds_a_name() -> None:
     ],
 )
 def test_a_name_that_is_built_elsewhere_is_found(code: str) -> None:
-    assert lines_that_build_names(f"from board_web import valkey_names\nfrom board_web.valkey_names import PAGES_OPEN\n{code}")
+    assert lines_that_build_names(
+        f"from board_web.base import valkey_names\nfrom board_web.base.valkey_names import PAGES_OPEN\n{code}"
+    )

@@ -21,7 +21,17 @@ from board_lessons.drills import DRILLS
 ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = re.compile(r"`([\w./-]+\.py):([\w.]+)`")
 QUOTATION = re.compile(r"# ([\w./-]+\.py):([\w.]+)\n(.*)", re.S)
-MEMBERS = ("libs/celery", "libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "cli", "playground")
+MEMBERS = (
+    "libs/celery",
+    "libs/cluster",
+    "libs/events",
+    "libs/lessons",
+    "libs/rules",
+    "libs/servicekit",
+    "simulation",
+    "cli",
+    "playground",
+)
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
 SERVICES = ("services/article/src", "services/read-view/src", "services/popular/src")
 ENGLISH_TOUR, KOREAN_TOUR = "docs/tours/event.md", "docs/tours/event.ko.md"

@@ -11,8 +11,8 @@ from collections import Counter
 from contextlib import closing, suppress
 from pathlib import Path
 
-from board_cli.clients import valkey
 from board_cli.deployment.secret_paths import VALKEY_PASSWORD_FILE
+from board_cli.running.clients import valkey
 from board_cli.services import SERVICES
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 

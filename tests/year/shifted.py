@@ -12,9 +12,9 @@ from datetime import UTC, date, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
-from board_cli.clients.groups import wait_for_groups
 from board_cli.deployment.purge_record import History, Record
 from board_cli.deployment.state import require_running
+from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS
 from running_board import EmbeddedBoard
 from waiting import TIMEOUT_SECONDS, wait_until

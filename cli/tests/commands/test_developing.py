@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 from board_cli.__main__ import build_parser, main
-from board_cli.clients.supervisor import process_names
 from board_cli.deployment.layout import Layout
-from board_cli.processes import sources
-from board_cli.processes.log_files import LogReader
+from board_cli.running.clients.supervisor import process_names
+from board_cli.running.processes import sources
+from board_cli.running.processes.log_files import LogReader
 from board_cli.services import ROOT, SERVICES
 
 Capture = pytest.CaptureFixture[str]
@@ -39,7 +39,7 @@ def test_reloading_is_refused_where_staff_have_chosen_a_club(tmp_path: Path, cap
         ("services/popular/src/popular/api.py", {"popular"}),
         ("services/popular/src/popular/.#api.py", set()),
         ("services/popular/tests/test_api.py", set()),
-        ("services/web/src/board_web/pages/templates/pages/home.html", set()),
+        ("services/web/src/board_web/forum/pages/templates/pages/home.html", set()),
         ("libs/lessons/src/board_lessons/text.py", {"web"}),
         ("libs/events/src/board_events/samples/new.json", set(SERVICES)),
         ("libs/wire/src/tinykraft_wire/macos.py", set(SERVICES)),

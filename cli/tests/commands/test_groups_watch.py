@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 from board_cli.__main__ import build_parser, main
-from board_cli.clients import group_watch
 from board_cli.commands import groups
 from board_cli.errors import CliError
+from board_cli.running.clients import group_watch
 from confluent_kafka import Consumer, Producer, TopicPartition
 from tinykraft.testing import BrokerThread
 

@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from board_cli.clients.api import NoResponse, Refused
 from board_cli.commands import load
 from board_cli.commands.load import Article, Metrics, Place, Worker
 from board_cli.deployment.layout import Layout
+from board_cli.running.clients.api import NoResponse, Refused
 from board_cli.sample.ledger import Entry, Ledger, read_ledgers
 from board_cli.terminal import Terminal
 

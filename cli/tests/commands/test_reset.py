@@ -9,7 +9,7 @@ import pytest
 from board_cli.__main__ import main
 from board_cli.deployment import clubs, lock
 from board_cli.deployment.layout import Layout
-from board_cli.startup.preconditions import check_data_directory
+from board_cli.running.startup.preconditions import check_data_directory
 
 Capture = pytest.CaptureFixture[str]
 BOARD = ("cluster-id", "keys/origin.json", "broker-1/meta.properties", "valkey/aof", "article/db.sqlite3")

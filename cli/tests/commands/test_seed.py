@@ -14,11 +14,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 from board_cli.__main__ import build_parser, main
-from board_cli.clients.api import NoResponse, Refused
 from board_cli.commands import seed
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import State
 from board_cli.errors import CliError
+from board_cli.running.clients.api import NoResponse, Refused
 from board_cli.upkeep import bulk_seed
 
 BOARDS = {slug: str(number) for number, slug in enumerate(("free", "questions", "kafka", "django", "show", "notice"), 1)}

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 import requests
 from board_cli.__main__ import build_parser
-from board_cli.clients.broker_metrics import Finding
-from board_cli.clients.groups import BrokerSilent
 from board_cli.commands import status
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import ProcessState, State
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.broker_metrics import Finding
+from board_cli.running.clients.groups import BrokerSilent
 from board_cli.services import SERVICES
 from board_cli.supervisor import health as process_health
 from board_cli.supervisor.health import Condition, Health

@@ -9,10 +9,10 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-from board_cli.clients.api import Refused
 from board_cli.commands import verify
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
+from board_cli.running.clients.api import Refused
 from board_cli.terminal import Terminal
 from board_cli.verify import Differences, LogView, OwnerData
 from board_cli.verify.delays import Delayed

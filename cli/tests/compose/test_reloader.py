@@ -36,7 +36,7 @@ FILES = {
     "services/shop/manage.py": MANAGE,
     SETTINGS: "PRICE = 1",
     "libs/events/pyproject.toml": "",
-    "libs/events/src/board_rules/__init__.py": "",
+    "libs/rules/src/board_rules/__init__.py": "",
     LIBRARY: "UNIT = 'won'",
     "libs/servicekit/pyproject.toml": "",
     "libs/servicekit/src/servicekit/__init__.py": "",

@@ -12,7 +12,7 @@ import pytest
 from board_cli.deployment.apache_kafka import ApacheKafka, chosen, installed
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
-from board_cli.startup.preconditions import check_apache_kafka
+from board_cli.running.startup.preconditions import check_apache_kafka
 
 
 @pytest.fixture

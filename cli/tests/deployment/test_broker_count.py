@@ -10,9 +10,9 @@ from board_cli.commands import up
 from board_cli.deployment import address, broker_count, memory
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import Membership
+from board_cli.running.startup import stores
 from board_cli.services import SERVICES
-from board_cli.startup import stores
-from servicekit.runtime import board_mode
+from servicekit.config import board_mode
 from tinykraft.log.log_manager import CLEAN_SHUTDOWN, RECOVERY_POINTS
 
 URL = "https://board.example.org"

@@ -12,8 +12,8 @@ import pytest
 from board_cli.deployment import first_location
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
+from board_cli.running.startup.preconditions import check_brokers
 from board_cli.services import SERVICES
-from board_cli.startup.preconditions import check_brokers
 
 EXTERNAL = "kafka.example:9092"
 

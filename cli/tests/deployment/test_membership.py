@@ -11,7 +11,7 @@ import pytest
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKER_IDS, FILE, Membership, stored
 from board_cli.errors import CliError
-from board_cli.startup import quorum_addresses
+from board_cli.running.startup import quorum_addresses
 
 
 def settings(layout: Layout, name: str) -> dict[str, str]:

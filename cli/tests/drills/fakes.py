@@ -5,13 +5,13 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from board_cli.clients.api import NoResponse
 from board_cli.deployment.layout import Layout
 from board_cli.drills.drill import TOPIC, Drill, Facts
 from board_cli.drills.picture import Picture
 from board_cli.drills.report import Report
 from board_cli.drills.tail import Record
 from board_cli.drills.view import ClusterView
+from board_cli.running.clients.api import NoResponse
 from board_lessons.events import Event
 from board_lessons.text import Text
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC

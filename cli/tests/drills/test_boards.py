@@ -15,7 +15,7 @@ from board_cli.deployment.containers import DrillLayout
 from board_cli.deployment.layout import Layout
 from board_cli.drills import boards
 from board_cli.errors import CliError
-from board_cli.startup.preconditions import check_data_directory
+from board_cli.running.startup.preconditions import check_data_directory
 from board_lessons.drills import DRILLS
 
 

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 from board_cli import waiting
-from board_cli.clients.api import NoResponse, Refused
 from board_cli.deployment.layout import Layout
 from board_cli.drills import people
 from board_cli.drills.people import People
+from board_cli.running.clients.api import NoResponse, Refused
 
 
 class FakeBoard:

@@ -5,10 +5,10 @@ statement holds)`.
 """
 
 import pytest
-from board_cli.clients.api import NoResponse, Refused
 from board_cli.drills import run
 from board_cli.drills.drill import Drill, Outcome
 from board_cli.errors import CliError
+from board_cli.running.clients.api import NoResponse, Refused
 from confluent_kafka import KafkaError, KafkaException
 
 from .fakes import FakeDrill, snapshot

@@ -10,7 +10,8 @@ import pdb
 import sys
 from pathlib import Path
 
-from servicekit.runtime import command_line, processes
+from servicekit.runtime import command_line
+from servicekit.worker import processes
 
 # This module is also the project's settings.
 SERVICE, INSTALLED_APPS = "deadlocking", ["servicekit"]

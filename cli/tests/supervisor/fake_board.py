@@ -13,8 +13,8 @@ from pathlib import Path
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.errors import CliError
-from board_cli.processes import liveness
-from board_cli.startup import feature_levels, prepare, stores
+from board_cli.running.processes import liveness
+from board_cli.running.startup import feature_levels, prepare, stores
 from board_cli.supervisor import restarting, supervisor
 from tinykraft.testing.ports import free_ports
 

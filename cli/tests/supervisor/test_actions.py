@@ -14,7 +14,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
-from board_cli.processes.child import Child
+from board_cli.running.processes.child import Child
 from board_cli.services import SERVICES
 from board_cli.supervisor.action_effects import StoppedChild
 from board_cli.supervisor.actions import Actions

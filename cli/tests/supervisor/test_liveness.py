@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.ports import HOST
-from board_cli.processes import liveness
+from board_cli.running.processes import liveness
 from waiting import wait_until
 
 from .supervised import supervised_on

@@ -16,13 +16,13 @@ from typing import Any
 
 import pytest
 from board_cli.__main__ import main
-from board_cli.clients import notes
 from board_cli.commands import purge as purge_command
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
-from board_cli.startup import preconditions
+from board_cli.running.clients import notes
+from board_cli.running.startup import preconditions
 from board_cli.supervisor import nightly_backups
 from board_cli.supervisor.nightly_backups import NightlyBackups
 from local_http import LocalHTTPServer

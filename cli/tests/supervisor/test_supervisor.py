@@ -16,9 +16,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from board_cli.clients.supervisor import Action, request, wait_for
 from board_cli.deployment.state import running_state
 from board_cli.errors import CliError
+from board_cli.running.clients.supervisor import Action, request, wait_for
 from board_cli.services import SERVICES
 from waiting import wait_until
 

@@ -27,8 +27,8 @@ from board_cli.deployment.containers import MARK
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
+from board_cli.running.startup.preconditions import FREE_BYTES_MIN, check_data_directory
 from board_cli.services import SERVICES
-from board_cli.startup.preconditions import FREE_BYTES_MIN, check_data_directory
 from board_cli.upkeep.backups import archive, databases, destination, exit_status, output, purge_lock
 
 MEMBERS = {"databases/article.jsonl": b'{"migrations":[],"rows":0}\n', "keys/secret": b"s", "uploads/사진 1/a.png": b"\x89PNG"}

@@ -7,7 +7,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import requests
-from board_cli.clients.api import Board, Json, NoResponse, Refused
+from board_cli.running.clients.api import Board, Json, NoResponse, Refused
 from board_cli.verify import LogView
 from popular import scoring
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 import requests
-from board_cli.clients.api import Board
+from board_cli.running.clients.api import Board
 from board_cli.verify.delays import Delayed, notifications_of, wait_for_notifications, wait_for_projections
 
 DEADLINE = 60.0

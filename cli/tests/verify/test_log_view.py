@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 from board_cli.errors import CliError
+from board_cli.running.startup.prepare import create_topics
 from board_cli.services import TOPICS
-from board_cli.startup.prepare import create_topics
 from board_cli.upkeep.purging.reading import records
 from board_cli.verify import log_view
 from board_cli.verify.log_view import LogView, read_log

@@ -6,7 +6,7 @@ generator (`board load`) records its writes, so that `board verify` can check th
 """
 
 import pytest
-from board_cli.clients.api import NoResponse
+from board_cli.running.clients.api import NoResponse
 from board_cli.sample.ledger import Entry
 from board_cli.terminal import Terminal
 from board_cli.verify import LogView, OwnerData

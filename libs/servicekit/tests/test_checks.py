@@ -8,7 +8,7 @@ from django.apps import apps
 from django.core.checks import run_checks
 from django.core.management import call_command
 from django.core.management.base import SystemCheckError
-from servicekit.runtime import hooks
+from servicekit.worker import hooks
 
 IMPORTS = {
     "ServiceConfig": "from servicekit.app_config import ServiceConfig",

@@ -9,10 +9,10 @@ from django.core.management import CommandError, call_command, get_commands
 from django.db import connections
 from servicekit.db import pooled
 from servicekit.outbox import tasks
-from servicekit.rest import startup
-from servicekit.runtime import hooks
 from servicekit.runtime.valkey import client_for
+from servicekit.serving import startup
 from servicekit.upkeep.republishing.tables import configured_publisher
+from servicekit.worker import hooks
 
 OURS = ["servicekit", "servicekit.outbox", "servicekit.inbox"]
 COMMAND = """

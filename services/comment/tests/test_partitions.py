@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
-from board_cli.startup import partition_recovery, partitions, prepare
+from board_cli.running.startup import partition_recovery, partitions, prepare
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC, TOPICS
 from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic

@@ -6,7 +6,7 @@ A new member of `Kind` fails these tests, and each failure names a place. docs/n
 from pathlib import Path
 
 import pytest
-from board_web.notifications.kinds import KINDS
+from board_web.forum.notifications.kinds import KINDS
 from notification.models import ARTICLE, Kind, Notification, key_of
 
 from .conftest import Board
@@ -67,7 +67,7 @@ def test_the_service_has_answers_for_each_kind() -> None:
 def test_the_page_and_the_mails_know_each_kind() -> None:
     missing = set(Kind.values) - KINDS.keys()
     assert not missing, (
-        f"decide the headline, the symbol and the mail of {missing} in services/web/src/board_web/notifications/kinds.py. "
+        f"decide the headline, the symbol and the mail of {missing} in services/web/src/board_web/forum/notifications/kinds.py. "
         "It links to its post or comment, unless `address_of` in wording.py beside that says otherwise."
     )
 

@@ -45,7 +45,7 @@ def _forget_cached_names() -> None:
 @pytest.fixture(autouse=True)
 def _forget_counts_of_new_comments() -> None:
     """Tests reuse the ids and the versions by which these are cached."""
-    from board_web.pages import new_comments
+    from board_web.forum.pages import new_comments
 
     new_comments._counts.clear()
 
@@ -56,7 +56,7 @@ def _send_no_views(monkeypatch: pytest.MonkeyPatch) -> None:
 
     A test of counting creates its own `Readers`.
     """
-    from board_web.counting.reading import QUEUE_MAX, readers
+    from board_web.forum.counting.reading import QUEUE_MAX, readers
 
     monkeypatch.setattr(readers, "_thread", Mock())
     monkeypatch.setattr(readers, "_queue", Queue(QUEUE_MAX))
@@ -72,14 +72,14 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
 @pytest.fixture
 def services(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BoardServices]:
     """Yield the fake of the other services, with the list of boards already loaded."""
-    from board_web.clients import board
+    from board_web.shared.clients import board
 
     found = BoardServices()
     for name, value in found.settings.items():
         setattr(settings, name, value)
         monkeypatch.setenv(name, value)
     monkeypatch.setattr(board, "boards", board.Boards())
-    monkeypatch.setattr("board_web.ui.context.boards", board.boards)
+    monkeypatch.setattr("board_web.shared.ui.context.boards", board.boards)
     board.boards.all()
     found.asked.clear()
     yield found

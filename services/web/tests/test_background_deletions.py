@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 from board_web.accounts import expiry
 from board_web.accounts.models import Attempts, Invitation, Revocation, User
-from board_web.counting.models import CountedBatch
-from board_web.mail import subscriptions
-from board_web.mail.models import ConfirmationMail, Frequency, MailBatch, MailItem, ResetMail, SentMail
-from board_web.notifications import blocks, service
-from board_web.notifications.models import ChangedBlocks
-from board_web.personal import export_files
-from board_web.personal.models import Export
-from board_web.personal.retry_sweeper import RetrySweeper
-from board_web.visits.models import Visit
+from board_web.club.personal import export_files
+from board_web.club.personal.models import Export
+from board_web.club.personal.retry_sweeper import RetrySweeper
+from board_web.forum.counting.models import CountedBatch
+from board_web.forum.mail import subscriptions
+from board_web.forum.mail.models import ConfirmationMail, Frequency, MailBatch, MailItem, ResetMail, SentMail
+from board_web.forum.notifications import blocks, service
+from board_web.forum.notifications.models import ChangedBlocks
+from board_web.forum.visits.models import Visit
 from django.contrib.sessions.models import Session
 from django.core.files.base import ContentFile
 from django.core.files.storage import default_storage

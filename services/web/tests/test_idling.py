@@ -5,9 +5,9 @@ from unittest.mock import Mock
 
 import pytest
 from board_web.accounts.models import Departure, User
-from board_web.mail.models import MailServer
-from board_web.moderation import reports
-from board_web.moderation.models import Removal, Report
+from board_web.forum.mail.models import MailServer
+from board_web.forum.moderation import reports
+from board_web.forum.moderation.models import Removal, Report
 from django.db import transaction
 from django.db.models.signals import post_save
 from servicekit.outbox import idling

@@ -10,8 +10,8 @@ import uuid
 
 import pytest
 from board_web.accounts import services, standing
-from board_web.counting import valkey, writing
-from board_web.counting.importing import views_import
+from board_web.forum.counting import valkey, writing
+from board_web.forum.counting.importing import views_import
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
 from servicekit.envelope import Envelope
 from servicekit.outbox.publishing import now

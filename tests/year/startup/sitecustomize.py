@@ -181,19 +181,19 @@ PATCHES = {
     "board_cli.supervisor.purge_timer": hurry_monotonic,
     "board_cli.supervisor.nightly_backups": back_up_in_visited_nights,
     "servicekit.db.pruning": hurry_monotonic,
-    "servicekit.runtime.periodic": hurry_periodic,
+    "servicekit.worker.periodic": hurry_periodic,
     "celery.beat": hurry_beat,
     "tinykraft.clock.real": hurry_broker,
     "tinykraft.raft.snapshotting": hurry_snapshots,
     "notification.badge_updater": hurry_heartbeat,
-    "board_web.memoize": shrink_text_caches,
-    "board_web.clients.comment_cache": shrink_comment_cache,
-    "board_web.pages.templatetags.board": shrink_time_caches,
+    "board_web.base.memoize": shrink_text_caches,
+    "board_web.shared.clients.comment_cache": shrink_comment_cache,
+    "board_web.forum.pages.templatetags.board": shrink_time_caches,
 }
 if os.environ.get("BOARD_YEAR_FSYNC_SECONDS"):
     slow_down_fsyncs(float(os.environ["BOARD_YEAR_FSYNC_SECONDS"]))
 if os.environ.get("BOARD_YEAR_PLANTED_BUG"):
-    PATCHES["board_web.mail.subscriptions"] = plant_digests_in_standard_time
+    PATCHES["board_web.forum.mail.subscriptions"] = plant_digests_in_standard_time
 
 
 def exec_and_patch(loader, module, exec_module=SourceFileLoader.exec_module):

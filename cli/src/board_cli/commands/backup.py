@@ -17,15 +17,15 @@ from pathlib import Path
 from rich.filesize import decimal
 from rich.progress import Progress, TaskID
 
-from board_cli.clients.notes import note_backup, note_manual_backup
 from board_cli.deployment import uploads_record
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.notes import note_backup, note_manual_backup
+from board_cli.running.startup.preconditions import check_restore_finished
 from board_cli.services import SERVICES, Service
-from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import archive, databases, output, purge_lock, retention

@@ -11,7 +11,7 @@ from board_cli.deployment.state import require_running
 from board_cli.drills import boards, drill_lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes.parent_client import Parents
+from board_cli.running.processes.parent_client import Parents
 from board_cli.scaling import brokers
 from board_cli.scaling.running import RunningCluster
 from board_cli.scaling.spare import ComposeCluster

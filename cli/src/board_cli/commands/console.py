@@ -1,4 +1,4 @@
-"""`./board console`: serve the console's pages for any Kafka cluster, without a board. The server is `board_web.standalone`."""
+"""`./board console`: serve the console's pages for any Kafka cluster, without a board (`board_web.kafka.standalone`)."""
 
 import argparse
 import os
@@ -10,7 +10,7 @@ from board_cli.deployment.inherited import for_login
 
 
 def run(arguments: argparse.Namespace) -> int:
-    command = [sys.executable, "-P", "-m", "board_web.standalone", str(arguments.port), arguments.bootstrap_server]
+    command = [sys.executable, "-P", "-m", "board_web.kafka.standalone", str(arguments.port), arguments.bootstrap_server]
     if arguments.command_config is not None:
         command.append(arguments.command_config)
     environment = {name: value for name, value in os.environ.items() if not _configures_a_board(name)}

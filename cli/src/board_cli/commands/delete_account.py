@@ -3,10 +3,10 @@
 import argparse
 import sys
 
-from board_cli.clients.accounts_service import manage
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.accounts_service import manage
 from board_cli.terminal import Terminal, confirms
 
 

@@ -9,12 +9,12 @@ import signal
 import threading
 import time
 
-from board_cli.clients import supervisor
 from board_cli.deployment import debugging, lock, memory
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import running_state
 from board_cli.errors import CliError
-from board_cli.processes import foreground
+from board_cli.running.clients import supervisor
+from board_cli.running.processes import foreground
 from board_cli.terminal import Terminal
 
 POLL_SECONDS = 0.5

@@ -17,8 +17,8 @@ from rich.progress import Progress
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
+from board_cli.running.startup.preconditions import check_restore_finished
 from board_cli.services import SERVICES
-from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal
 from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import databases, output

@@ -14,12 +14,12 @@ from tinykraft_cluster.monitor.polling import Polls
 from tinykraft_cluster.monitor.request import Request
 from tinykraft_cluster.monitor.selection import GroupFilter
 
-from board_cli.clients.group_watch import poll_groups
-from board_cli.clients.groups import BrokerSilent, group_positions
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.hints import with_data
+from board_cli.running.clients.group_watch import poll_groups
+from board_cli.running.clients.groups import BrokerSilent, group_positions
 
 
 def run(arguments: argparse.Namespace) -> int:

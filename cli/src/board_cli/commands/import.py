@@ -16,12 +16,12 @@ from typing import Any
 
 from rich.progress import Progress
 
-from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.commands.seed import wait_shown
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
+from board_cli.running.clients.api import Board, NoResponse, Refused
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
 from board_cli.upkeep import exports

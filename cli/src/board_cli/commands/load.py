@@ -16,12 +16,12 @@ from dataclasses import dataclass, field, replace
 import requests
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
-from board_cli.clients.api import Board, Json, NoResponse, Refused
-from board_cli.clients.people import ensure_board, log_in
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.api import Board, Json, NoResponse, Refused
+from board_cli.running.clients.people import ensure_board, log_in
 from board_cli.sample.ledger import Entry, Ledger
 from board_cli.terminal import Terminal, working
 from board_cli.waiting import attempts

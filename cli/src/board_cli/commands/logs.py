@@ -6,12 +6,12 @@ import sys
 import time
 from pathlib import Path
 
-from board_cli.clients.supervisor import hyphenated, process_names
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes.log_files import LogReader
+from board_cli.running.clients.supervisor import hyphenated, process_names
+from board_cli.running.processes.log_files import LogReader
 from board_cli.terminal import Terminal
 
 POLL_SECONDS = 0.2

@@ -3,7 +3,7 @@
 import argparse
 
 from board_cli.errors import CliError
-from board_cli.processes.offline import manage_without_board
+from board_cli.running.processes.offline import manage_without_board
 from board_cli.services import SERVICES
 
 

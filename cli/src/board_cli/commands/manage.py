@@ -5,14 +5,14 @@ import os
 import sys
 from pathlib import Path
 
-from board_cli.clients import supervisor
 from board_cli.deployment import lock
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.ports import HOST
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes import foreground
+from board_cli.running.clients import supervisor
+from board_cli.running.processes import foreground
 from board_cli.services import SERVICES, Service
 from board_cli.terminal import Terminal
 

@@ -15,7 +15,6 @@ from typing import NoReturn
 
 from confluent_kafka import KafkaException
 
-from board_cli.clients.notes import note_purge
 from board_cli.deployment import lock
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
@@ -23,6 +22,7 @@ from board_cli.deployment.purge_record import RETRY_SECONDS, History, Record, in
 from board_cli.deployment.state import require_running
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
+from board_cli.running.clients.notes import note_purge
 from board_cli.services import TOPICS
 from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.terminal import Terminal, working

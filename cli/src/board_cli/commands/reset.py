@@ -15,8 +15,8 @@ from board_cli.deployment import address, apache_kafka, broker_count, clubs, fir
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.startup.preconditions import CLUSTER_FILE, DISK_HAS
 from board_cli.services import SERVICES
-from board_cli.startup.preconditions import CLUSTER_FILE, DISK_HAS
 from board_cli.supervisor.supervisor import take_lock
 from board_cli.terminal import Terminal, confirms
 

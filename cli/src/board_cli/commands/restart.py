@@ -2,10 +2,10 @@
 
 import argparse
 
-from board_cli.clients import supervisor
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes.log_files import LogReader
+from board_cli.running.clients import supervisor
+from board_cli.running.processes.log_files import LogReader
 from board_cli.terminal import Terminal
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from board_cli.commands.manage import environment_of
 from board_cli.errors import CliError
-from board_cli.processes import foreground
+from board_cli.running.processes import foreground
 
 # Beginnings of the names of variables that configure the programs which people run here. Those of Celery are left out, because
 # another project's CELERY_BROKER_URL would replace the board's broker.

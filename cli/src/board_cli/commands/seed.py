@@ -20,14 +20,14 @@ from typing import Any
 
 from rich.progress import Progress
 
-from board_cli.clients.api import Board, NoResponse, Refused
-from board_cli.clients.groups import wait_for_groups
-from board_cli.clients.people import log_in
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError, cause_in
 from board_cli.installation import PROGRAM
-from board_cli.processes.activity import wait_for_exit
+from board_cli.running.clients.api import Board, NoResponse, Refused
+from board_cli.running.clients.groups import wait_for_groups
+from board_cli.running.clients.people import log_in
+from board_cli.running.processes.activity import wait_for_exit
 from board_cli.sample import History, generate
 from board_cli.sample.copies import Copies
 from board_cli.sample.history import CROWD, POSTS

@@ -2,10 +2,10 @@
 
 import argparse
 
-from board_cli.clients.accounts_service import setup_link
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.accounts_service import setup_link
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -2,9 +2,9 @@
 
 import argparse
 
-from board_cli.clients.accounts_service import manage
-from board_cli.clients.people import make_staff, revoke_staff
 from board_cli.deployment.state import require_running
+from board_cli.running.clients.accounts_service import manage
+from board_cli.running.clients.people import make_staff, revoke_staff
 from board_cli.terminal import Terminal
 
 

@@ -9,10 +9,6 @@ import time
 
 import requests
 
-from board_cli.clients.broker_metrics import find_problems
-from board_cli.clients.cluster_health import silent_nodes
-from board_cli.clients.groups import BrokerSilent, group_positions
-from board_cli.clients.notes import failed_backup_line
 from board_cli.deployment import lock, memory
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
@@ -24,9 +20,13 @@ from board_cli.deployment.state import ProcessState, State, require_running
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes import newer_shape
+from board_cli.running.clients.broker_metrics import find_problems
+from board_cli.running.clients.cluster_health import silent_nodes
+from board_cli.running.clients.groups import BrokerSilent, group_positions
+from board_cli.running.clients.notes import failed_backup_line
+from board_cli.running.processes import newer_shape
+from board_cli.running.startup import partitions
 from board_cli.services import SERVICES, TOPICS
-from board_cli.startup import partitions
 from board_cli.supervisor import health as process_health
 from board_cli.supervisor.health import Condition, Health
 from board_cli.terminal import Terminal, plain_table

@@ -2,9 +2,9 @@
 
 import argparse
 
-from board_cli.clients import supervisor
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients import supervisor
 from board_cli.terminal import Terminal
 
 

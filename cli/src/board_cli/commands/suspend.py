@@ -2,8 +2,8 @@
 
 import argparse
 
-from board_cli.clients.accounts_service import manage
 from board_cli.deployment.state import require_running
+from board_cli.running.clients.accounts_service import manage
 from board_cli.terminal import Terminal
 
 

@@ -2,8 +2,8 @@
 
 import argparse
 
-from board_cli.clients.people import log_in
 from board_cli.deployment.state import require_running
+from board_cli.running.clients.people import log_in
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -17,7 +17,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
-from board_cli.clients.accounts_service import setup_link
 from board_cli.deployment import address, broker_count, kafka_clients, lock, memory, privacy, uploads_record
 from board_cli.deployment.board_config import KAFKA_CONFIG, VALKEY_MAXMEMORY
 from board_cli.deployment.layout import Layout
@@ -25,10 +24,11 @@ from board_cli.deployment.ports import HOST
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes import sources
+from board_cli.running.clients.accounts_service import setup_link
+from board_cli.running.processes import sources
+from board_cli.running.startup.preconditions import check_brokers, check_data_directory
 from board_cli.securing import choice
 from board_cli.services import IN_CHECKOUT, SERVICES
-from board_cli.startup.preconditions import check_brokers, check_data_directory
 from board_cli.supervisor.supervisor import Supervisor, already_running
 from board_cli.terminal import Terminal, plain_table
 from board_cli.upkeep import uploads

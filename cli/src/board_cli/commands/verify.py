@@ -23,14 +23,14 @@ from http import HTTPStatus
 
 from rich.progress import Progress
 
-from board_cli.clients.api import Board, NoResponse, Refused
-from board_cli.clients.people import tokens_of, who_has_left
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKERS
 from board_cli.deployment.state import require_running
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.api import Board, NoResponse, Refused
+from board_cli.running.clients.people import tokens_of, who_has_left
 from board_cli.sample.ledger import read_ledgers
 from board_cli.terminal import Terminal, working
 from board_cli.upkeep import republishing, uploads

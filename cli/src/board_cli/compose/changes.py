@@ -6,7 +6,7 @@ It does not compare the ctime, as `sources.versions` does, because Docker change
 from collections.abc import Sequence
 from pathlib import Path
 
-from board_cli.processes import sources
+from board_cli.running.processes import sources
 
 
 class Changes:

@@ -9,7 +9,7 @@ import pwd
 import sys
 from collections.abc import Sequence
 
-from board_cli.processes.offline import manage_without_board
+from board_cli.running.processes.offline import manage_without_board
 from board_cli.services import ROOT, SERVICES
 
 WRITING_COMMANDS = ("new-service", "makemigrations", "compose")

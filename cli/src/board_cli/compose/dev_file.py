@@ -7,7 +7,7 @@ from board_cli.compose.generator import has_parent
 from board_cli.services import ROOT, Service
 
 FILE = ROOT / "docker-compose.dev.yml"
-LIBRARIES = ("celery", "cluster", "events", "lessons", "servicekit", "wire")
+LIBRARIES = ("celery", "cluster", "events", "lessons", "rules", "servicekit", "wire")
 # In a Template, $$ stands for one dollar sign.
 HEAD = Template("""\
 # Runs the services from your checkout, with debug pages, and restarts them when you save a file. Written by `./board compose`.
@@ -33,7 +33,7 @@ x-reloading: &reloading
   environment:
     <<: *environment
     BOARD_DEBUG: "on"
-    PYTHONBREAKPOINT: board_cli.processes.foreground.enter_debugger
+    PYTHONBREAKPOINT: board_cli.running.processes.foreground.enter_debugger
   init: true
   # For breakpoint(): docker compose attach NAME
   stdin_open: true

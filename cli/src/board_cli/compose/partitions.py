@@ -7,7 +7,7 @@ from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
-from board_cli.startup import prepare
+from board_cli.running.startup import prepare
 
 
 def main() -> None:

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from board_cli.compose.changes import Changes
 from board_cli.deployment import preloaded
-from board_cli.processes import container_parent, fork_server, sources
+from board_cli.running.processes import container_parent, fork_server, sources
 from board_cli.services import IN_CHECKOUT, ROOT, SERVICES, BadManifest, Service, declared
 
 SERVER = "web"

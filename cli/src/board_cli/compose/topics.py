@@ -9,12 +9,12 @@ from confluent_kafka.admin import AdminClient
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
 from board_cli import manifests
-from board_cli.clients import queues
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.containers import ComposeLayout
 from board_cli.errors import CliError
-from board_cli.startup import feature_levels, prepare
-from board_cli.startup.steps import POLL_SECONDS, REQUEST_TIMEOUT_SECONDS
+from board_cli.running.clients import queues
+from board_cli.running.startup import feature_levels, prepare
+from board_cli.running.startup.steps import POLL_SECONDS, REQUEST_TIMEOUT_SECONDS
 from board_cli.waiting import attempts
 
 JOIN_SECONDS = 120

@@ -22,7 +22,7 @@ def public_url() -> str:
     if not os.environ.get(VARIABLE, "").strip():
         return ""
     # A subprocess, because this package may not import the services' library.
-    command = [sys.executable, "-P", "-m", "servicekit.runtime.public_url"]
+    command = [sys.executable, "-P", "-m", "servicekit.config.public_url"]
     result = subprocess.run(command, env=inherited(), capture_output=True, text=True, check=False)
     if result.returncode != 0:
         raise CliError(result.stderr.strip())

@@ -34,7 +34,7 @@ def choose(layout: Layout, requested: int | None, say: Callable[[str], None]) ->
 
 
 def _is_club(layout: Layout) -> bool:
-    """Apply the rule of `servicekit.runtime.board_mode`, which this package may not import. A restored site keeps its mode."""
+    """Apply the rule of `servicekit.config.board_mode`, which this package may not import. A restored site keeps its mode."""
     if mode := os.environ.get("BOARD_MODE", "").strip().lower() or _restored_mode(layout):
         return mode == "club"
     return bool(layout.public_url) and os.environ.get("BOARD_CONSOLE", "").strip().lower() != "everybody"

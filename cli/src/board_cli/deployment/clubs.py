@@ -4,7 +4,7 @@ import os
 import sqlite3
 from contextlib import closing
 
-from servicekit.runtime import debug_mode
+from servicekit.config import debug_mode
 
 from board_cli.deployment.layout import Layout
 from board_cli.files import write_atomically

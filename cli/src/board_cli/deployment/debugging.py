@@ -1,4 +1,4 @@
-"""Turns on the services' debug mode (`servicekit.runtime.debug_mode`) for `./board up --reload` and `./board dev`.
+"""Turns on the services' debug mode (`servicekit.config.debug_mode`) for `./board up --reload` and `./board dev`.
 
 The services refuse the mode too, but only after the brokers have started, or after `dev` has stopped a process.
 """

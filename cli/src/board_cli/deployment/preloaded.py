@@ -9,7 +9,7 @@ _SERVICEKIT = (
     *("projections.comparing", "projections.projecting", "consuming.runner", "db.plain_sql", "db.pruning", "db.sqlite_lock"),
     *("service.management.commands.all_in_one", "management.commands.worker"),
     *("outbox.changes", "outbox.waking", "rest.neighbours"),
-    *("rest.pagination", "rest.service_key", "runtime.command_line", "runtime.logs", "runtime.periodic", "runtime.public_url"),
+    *("rest.pagination", "rest.service_key", "runtime.command_line", "runtime.logs", "worker.periodic", "config.public_url"),
     *("consuming.groups", "tasks.jobs", "telemetry.registry", "telemetry.tasks"),
     *("consuming.marks", "outbox.version_notes", "outbox.watermarks", "rest.etags"),
 )
@@ -51,18 +51,23 @@ MODULES = (
     *("celery.app.events", "celery.contrib.django.task", "celery.worker.autoscale", "celery.worker.consumer.delayed_delivery"),
     *("django.db.backends.dummy.base", "django.middleware.security", "django.utils.translation.reloader", "encodings.utf_8_sig"),
     "pkgutil",  # for running manage.py
-    "servicekit.runtime.preloading:import_rest_framework",
-    "servicekit.runtime.preloading:initialize_openssl",
+    "servicekit.config.preloading:import_rest_framework",
+    "servicekit.config.preloading:initialize_openssl",
     *(f"servicekit.{name}" for name in _SERVICEKIT),
     *("board_events.catalog", "board_events.fields", "board_rules.excerpts", "board_rules.masks", "board_rules.mentions"),
     *("board_rules.reading.lag", "board_rules.reading.lease", "board_rules.reading.routes", "board_rules.text_limits"),
 )
 # For web's own fork server, which has set up Django and ends after startup. Web's server and worker both need these.
 WEB_MODULES = (
-    *("board_web.accounts.admission", "board_web.importing.claims", "board_web.mail.approval_mail"),
+    *("board_web.accounts.admission", "board_web.club.importing.claims", "board_web.forum.mail.approval_mail"),
     *("board_web.accounts.resetting", "board_web.accounts.second_factor", "board_web.accounts.services"),
-    *("board_web.console.offsets.recorder", "board_web.console.snapshots", "board_web.live.changes", "board_web.live.feed"),
-    *("board_web.moderation.removals", "board_web.moderation.reports", "board_web.personal.export_files"),
+    *(
+        "board_web.kafka.console.offsets.recorder",
+        "board_web.kafka.console.snapshots",
+        "board_web.shared.live.changes",
+        "board_web.shared.live.feed",
+    ),
+    *("board_web.forum.moderation.removals", "board_web.forum.moderation.reports", "board_web.club.personal.export_files"),
 )
 # For the brokers' fork server. A broker imports a handler at its first request, and each of the board's brokers needs these.
 _HANDLERS = (

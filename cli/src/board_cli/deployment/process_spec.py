@@ -1,4 +1,4 @@
-"""Describes one process to the code that starts, watches and stops it (`board_cli.processes`)."""
+"""Describes one process to the code that starts, watches and stops it (`board_cli.running.processes`)."""
 
 from dataclasses import dataclass
 from pathlib import Path

@@ -39,7 +39,7 @@ class State:
     phase: str = "starting"  # starting | ready | stopping
     processes: list[ProcessState] = field(default_factory=list)
     public_url: str = ""
-    # The process from which the services are forked (`board_cli.processes.fork_server`), or None while there is none.
+    # The process from which the services are forked (`board_cli.running.processes.fork_server`), or None while there is none.
     fork_server_pid: int | None = None
     # As in `Layout`.
     kafka_config: str = ""

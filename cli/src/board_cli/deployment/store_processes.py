@@ -57,7 +57,7 @@ def valkey_process(config: BoardConfig) -> ProcessSpec:
         "save": "",
         "hz": "2",  # Housekeeping, such as removing expired keys, runs twice a second instead of ten times.
     }
-    # This program is the fallback. The supervisor replaces it with the choice of `board_cli.startup.valkey_choice`.
+    # This program is the fallback. The supervisor replaces it with the choice of `board_cli.running.startup.valkey_choice`.
     command = [valkey_server(), *([str(config.secrets.valkey_file)] if config.secure else [])]
     for name, value in options.items():
         command += [f"--{name}", value]

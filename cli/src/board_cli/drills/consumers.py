@@ -13,7 +13,6 @@ from collections.abc import Collection, Mapping, Sequence
 from board_lessons.events import Event, Kind, Lane, Role
 from confluent_kafka import OFFSET_STORED
 
-from board_cli.clients.api import NoResponse, Refused
 from board_cli.drills import labels, observers, texts
 from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, TOPIC, Drill, Outcome
 from board_cli.drills.people import People
@@ -22,6 +21,7 @@ from board_cli.drills.step_events import ARTICLE, partition_lane
 from board_cli.drills.tail import Place, Record, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.api import NoResponse, Refused
 from board_cli.waiting import attempts, wait_until
 
 GROUP, OTHER_GROUP = "popular", "read-view"

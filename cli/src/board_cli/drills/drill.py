@@ -15,7 +15,6 @@ from board_lessons.facts import FACTS
 from board_lessons.text import Text
 from tinykraft_cluster.values import Cluster
 
-from board_cli.clients.api import NoResponse, Refused
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKERS
 from board_cli.deployment.state import ProcessState
@@ -31,6 +30,7 @@ from board_cli.drills.tail import Place, Tail
 from board_cli.drills.view import ClusterView
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.api import NoResponse, Refused
 from board_cli.terminal import Terminal
 from board_cli.waiting import wait_until
 

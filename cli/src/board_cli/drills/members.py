@@ -27,7 +27,7 @@ from board_cli.drills import labels, observers, playground, texts
 from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, Drill, Facts, Outcome
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.startup.prepare import PARTITIONS
+from board_cli.running.startup.prepare import PARTITIONS
 from board_cli.waiting import wait_until
 
 GROUP = "four-consumers"

@@ -4,9 +4,9 @@ import time
 from collections.abc import Callable
 from http import HTTPStatus
 
-from board_cli.clients.api import Board, Json, NoResponse, Refused, is_emptied
-from board_cli.clients.people import ensure_board, log_in
 from board_cli.deployment.layout import Layout
+from board_cli.running.clients.api import Board, Json, NoResponse, Refused, is_emptied
+from board_cli.running.clients.people import ensure_board, log_in
 from board_cli.waiting import Reminder, StallTimeout, attempts
 
 # The slug, Korean name and English name of the drills' own board. Their posts (articles, in the API) are deleted at the end.

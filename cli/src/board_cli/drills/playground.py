@@ -13,7 +13,7 @@ from board_cli.deployment import kafka_clients
 from board_cli.deployment.membership import BROKERS
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.startup.prepare import PARTITIONS
+from board_cli.running.startup.prepare import PARTITIONS
 from board_cli.waiting import attempts
 
 NAME = PLAYGROUND

@@ -5,11 +5,11 @@ import time
 
 from board_lessons.events import Event, Kind, Lane, Role
 
-from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.drills import labels, texts
 from board_cli.drills.people import TITLE, People
 from board_cli.drills.picture import Counter
 from board_cli.drills.step_events import ARTICLE
+from board_cli.running.clients.api import Board, NoResponse, Refused
 from board_cli.waiting import wait_until
 
 INTERVAL_SECONDS = 0.2

@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 
 from board_cli.drills.tail import Place
-from board_cli.processes.log_rotation import LogCursor
+from board_cli.running.processes.log_rotation import LogCursor
 
 # `servicekit.consuming.assignment` logs ASSIGNED, then "TOPIC-PARTITION from OFFSET" for each partition that its consumer gets.
 ASSIGNED = "assigned "

@@ -24,8 +24,8 @@ from board_cli.drills.journal import Journal
 from board_cli.drills.process_log import ProcessLog
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes import container_parent
-from board_cli.processes.parent_client import Parents
+from board_cli.running.processes import container_parent
+from board_cli.running.processes.parent_client import Parents
 from board_cli.scaling.running import RunningCluster
 from board_cli.scaling.spare import ComposeCluster
 

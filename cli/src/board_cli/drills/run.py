@@ -6,11 +6,11 @@ from dataclasses import replace
 from board_lessons.facts import UNKNOWN
 from confluent_kafka import KafkaException
 
-from board_cli.clients.api import NoResponse, Refused
 from board_cli.drills import brokers, consumers, growing, members, migration, producers, records, tasks, texts, transactions
 from board_cli.drills.drill import BACK_SECONDS, Drill, Facts, Outcome
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.api import NoResponse, Refused
 
 SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
     "one-post": records.one_post,

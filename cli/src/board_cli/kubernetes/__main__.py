@@ -8,7 +8,6 @@ import sys
 from tinykraft_wire.client.process_exit import guard_against_crash_at_exit
 
 from board_cli import manifests
-from board_cli.clients import queues
 from board_cli.deployment.containers import helm_release
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKERS
@@ -17,9 +16,10 @@ from board_cli.errors import CliError
 from board_cli.installation import default_data
 from board_cli.kubernetes import brokers, smoke_test
 from board_cli.kubernetes.waiting import say, wait_for_services
+from board_cli.running.clients import queues
+from board_cli.running.startup import prepare
+from board_cli.running.startup.preconditions import check_restore_finished
 from board_cli.services import SERVICES
-from board_cli.startup import prepare
-from board_cli.startup.preconditions import check_restore_finished
 from board_cli.upkeep.republishing import repair
 
 

@@ -11,14 +11,14 @@ from http import HTTPStatus
 
 import requests
 
-from board_cli.clients.api import Board, NoResponse, Refused
-from board_cli.clients.people import STAFF, log_in
 from board_cli.deployment import containers
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.loopback import new_session
 from board_cli.deployment.ports import PORT_BASE
 from board_cli.errors import CliError
 from board_cli.kubernetes.waiting import RESPONSE_SECONDS, say, wait_for
+from board_cli.running.clients.api import Board, NoResponse, Refused
+from board_cli.running.clients.people import STAFF, log_in
 
 PICTURE = base64.b64decode("R0lGODlhAQABAIAAAAAAAP///ywAAAAAAQABAAACAkQBADs=")  # A GIF of one pixel.
 TIMEOUT_SECONDS = 90.0

@@ -11,16 +11,16 @@ import shutil
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
-from board_cli.clients.queues import NAMESPACE
 from board_cli.deployment import apache_kafka, kafka_clients
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKER_IDS, BROKERS, MIN_ISR
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.queues import NAMESPACE
+from board_cli.running.startup.preconditions import port_problem
+from board_cli.running.startup.prepare import spread_leaders
 from board_cli.scaling import controllers
 from board_cli.scaling.running import WAIT_SECONDS, RunningCluster
-from board_cli.startup.preconditions import port_problem
-from board_cli.startup.prepare import spread_leaders
 
 
 def add(cluster: RunningCluster, *, stays_empty: bool = False) -> int:

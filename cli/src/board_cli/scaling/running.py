@@ -12,13 +12,13 @@ from typing import Any
 from tinykraft_cluster.snapshots import NoResponse
 from tinykraft_cluster.values import Cluster
 
-from board_cli.clients.groups import cluster_snapshot
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import ProcessState, State, running_state
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
-from board_cli.processes.parenthood import die_with_parent
+from board_cli.running.clients.groups import cluster_snapshot
+from board_cli.running.processes.parenthood import die_with_parent
 from board_cli.terminal import working
 from board_cli.waiting import StallTimeout
 

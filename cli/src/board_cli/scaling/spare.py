@@ -11,8 +11,8 @@ from typing import Any
 from board_cli.deployment.containers import SPARE_BROKER, DrillLayout
 from board_cli.deployment.current import deployment
 from board_cli.deployment.state import ProcessState, State
-from board_cli.processes.container_parent import START, STATE
-from board_cli.processes.parent_client import Parents
+from board_cli.running.processes.container_parent import START, STATE
+from board_cli.running.processes.parent_client import Parents
 from board_cli.scaling.running import RunningCluster
 
 

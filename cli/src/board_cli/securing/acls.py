@@ -18,11 +18,11 @@ from tinykraft_wire.protocol.messages.create_acls import AclCreation, CreateAcls
 from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse
 from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse
 
-from board_cli.clients import queues
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
+from board_cli.running.clients import queues
+from board_cli.running.startup.partitions import HISTORY_TOPIC
 from board_cli.services import SERVICES, Service
-from board_cli.startup.partitions import HISTORY_TOPIC
 from board_cli.waiting import attempts
 
 READ, WRITE, DESCRIBE = AclOperation.READ, AclOperation.WRITE, AclOperation.DESCRIBE

@@ -15,9 +15,9 @@ from board_lessons.actions import LOAD_OPTIONS, Kind, State
 
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import ProcessSpec
-from board_cli.processes import container_parent
-from board_cli.processes.child import Child
-from board_cli.processes.parent_client import HEARTBEAT, Parents
+from board_cli.running.processes import container_parent
+from board_cli.running.processes.child import Child
+from board_cli.running.processes.parent_client import HEARTBEAT, Parents
 from board_cli.services import Service
 
 

@@ -15,10 +15,10 @@ from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.state import State
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes.child import Child
-from board_cli.processes.forks import Forks
-from board_cli.startup import valkey_choice
-from board_cli.startup.steps import Say
+from board_cli.running.processes.child import Child
+from board_cli.running.processes.forks import Forks
+from board_cli.running.startup import valkey_choice
+from board_cli.running.startup.steps import Say
 
 POLL_SECONDS = 0.05
 

@@ -19,8 +19,8 @@ from board_cli.drills import boards
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
 from board_cli.installation import default_data
-from board_cli.processes.container_parent import drills_are_on
-from board_cli.processes.log_rotation import LogRotator
+from board_cli.running.processes.container_parent import drills_are_on
+from board_cli.running.processes.log_rotation import LogRotator
 from board_cli.supervisor.action_effects import StoppedContainer
 from board_cli.supervisor.actions import Actions
 from board_cli.supervisor.control import Control

@@ -24,7 +24,7 @@ from board_cli.deployment.membership import BROKERS
 from board_cli.drills import boards, drill_lock
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
-from board_cli.processes.child import Child
+from board_cli.running.processes.child import Child
 from board_cli.supervisor.http_server import Request, Response, Server
 
 LOOPBACK = frozenset({"127.0.0.1", "localhost", "::1"})

@@ -6,15 +6,15 @@ each turn of the main loop. The HTTP routes are in `process_api` and `actions`.
 
 import signal
 
-from board_cli.clients.supervisor import Action
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes.child import Child
-from board_cli.processes.forks import Forks
+from board_cli.running.clients.supervisor import Action
+from board_cli.running.processes.child import Child
+from board_cli.running.processes.forks import Forks
+from board_cli.running.startup.steps import Say
 from board_cli.services import Service
-from board_cli.startup.steps import Say
 from board_cli.supervisor.action_effects import StoppedChild
 from board_cli.supervisor.children import Children
 from board_cli.supervisor.reloading import Reloading

@@ -11,7 +11,7 @@ from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import Membership
 from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
-from board_cli.processes.child import Child
+from board_cli.running.processes.child import Child
 
 RETRY_SECONDS = 60.0
 

@@ -2,7 +2,7 @@
 
 import errno
 
-from board_cli.processes.child import Child
+from board_cli.running.processes.child import Child
 
 
 def end_of_log(child: Child) -> str:

@@ -10,9 +10,9 @@ from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
-from board_cli.processes import newer_shape
-from board_cli.processes.log_rotation import LogRotator
-from board_cli.startup.steps import Check, Say
+from board_cli.running.processes import newer_shape
+from board_cli.running.processes.log_rotation import LogRotator
+from board_cli.running.startup.steps import Check, Say
 from board_cli.supervisor.children import POLL_SECONDS, Children
 from board_cli.supervisor.messages import end_of_log
 from board_cli.supervisor.restarting import Restarter

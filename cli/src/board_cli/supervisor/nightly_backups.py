@@ -17,12 +17,12 @@ from pathlib import Path
 from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
-from board_cli.clients.notes import note_failed_backup, set_up_at
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
-from board_cli.processes.child import READY_PROBE_TIMEOUT_SECONDS, Child
+from board_cli.running.clients.notes import note_failed_backup, set_up_at
+from board_cli.running.processes.child import READY_PROBE_TIMEOUT_SECONDS, Child
 from board_cli.services import SERVICES
 from board_cli.upkeep.backups import exit_status, output, retention
 

@@ -8,9 +8,9 @@ import json
 from collections.abc import Callable
 from http import HTTPStatus
 
-from board_cli.clients.supervisor import Action
 from board_cli.deployment.inherited import inherited
 from board_cli.errors import CliError
+from board_cli.running.clients.supervisor import Action
 from board_cli.supervisor.http_server import Request, Response
 
 _ACTIONS = {f"/processes/{action}": action for action in Action}

@@ -6,12 +6,12 @@ import signal
 import sys
 import time
 
-from board_cli.clients.notes import note_purge
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.purge_record import RETRY_SECONDS, Record
-from board_cli.processes.child import Child
+from board_cli.running.clients.notes import note_purge
+from board_cli.running.processes.child import Child
 
 POLL_SECONDS = 1.0
 

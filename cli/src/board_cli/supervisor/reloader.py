@@ -15,14 +15,14 @@ from typing import Any
 import watchfiles
 
 from board_cli import hints, manifests
-from board_cli.clients import supervisor
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes import sources
+from board_cli.running.clients import supervisor
+from board_cli.running.processes import sources
+from board_cli.running.startup import stores
+from board_cli.running.startup.steps import Say
 from board_cli.services import DIRECTORY, ROOT, SERVICES, BadManifest, Service
-from board_cli.startup import stores
-from board_cli.startup.steps import Say
 from board_cli.terminal import Terminal
 
 QUIET_MS = 100  # A burst of saves ends after this pause.

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import ProcessSpec
-from board_cli.processes.launching import Process, launch
+from board_cli.running.processes.launching import Process, launch
 
 RETRY_SECONDS = 10.0
 

@@ -4,8 +4,8 @@ The watcher is a process of its own (`reloader`). It asks for restarts at the co
 """
 
 from board_cli.deployment.layout import Layout
-from board_cli.processes.child import Child
-from board_cli.startup.steps import Say
+from board_cli.running.processes.child import Child
+from board_cli.running.startup.steps import Say
 from board_cli.supervisor.reloader_process import ReloaderProcess
 
 TRACEBACK_LINES = 20

@@ -10,8 +10,8 @@ import time
 from board_cli.deployment.layout import Layout
 from board_cli.drills import journal
 from board_cli.errors import CliError
-from board_cli.processes.child import Child
-from board_cli.startup.steps import Say
+from board_cli.running.processes.child import Child
+from board_cli.running.startup.steps import Say
 from board_cli.supervisor.children import Children
 from board_cli.supervisor.control_requests import ControlRequests
 from board_cli.supervisor.messages import end_of_log, explain

@@ -1,19 +1,19 @@
-"""The order in which a board starts. The steps themselves are in the package `board_cli.startup`.
+"""The order in which a board starts. The steps themselves are in the package `board_cli.running.startup`.
 
 Processes start in stages: 0 is the brokers and Valkey, 1 the workers, 2 the web servers and jobs. In low-memory mode, each
 service is one process in stage 2. If a step fails, the supervisor stops what has been started.
 """
 
-from board_cli.clients import queues
 from board_cli.deployment import address, clubs, first_location
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
-from board_cli.processes.forks import Forks
+from board_cli.running.clients import queues
+from board_cli.running.processes.forks import Forks
+from board_cli.running.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice, valkey_repair
+from board_cli.running.startup.preconditions import CLUSTER_FILE, check_ports
+from board_cli.running.startup.steps import Check, Say, run_in_fork
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES
-from board_cli.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice, valkey_repair
-from board_cli.startup.preconditions import CLUSTER_FILE, check_ports
-from board_cli.startup.steps import Check, Say, run_in_fork
 from board_cli.supervisor.children import Children
 from board_cli.supervisor.monitoring import Monitor
 from board_cli.upkeep import republishing
@@ -119,7 +119,7 @@ class Starter:
 
     def _set_up_cluster(self, say: Say) -> None:
         """Create the topics. Only an external cluster may lack share groups, and then queues jobs in plain topics."""
-        from board_cli.startup import prepare  # noqa: PLC0415 - only the forked process should load Kafka's client
+        from board_cli.running.startup import prepare  # noqa: PLC0415 - only the forked process should load Kafka's client
 
         servers = self._layout.bootstrap_servers
         self._security.admit(self._raise_if_stopped)  # Grants or checks the ACLs.
@@ -131,6 +131,6 @@ class Starter:
         prepare.check_cluster(self._layout)
 
     def _spread_leaders(self, say: Say) -> None:
-        from board_cli.startup import prepare  # noqa: PLC0415 - as in `_set_up_cluster`
+        from board_cli.running.startup import prepare  # noqa: PLC0415 - as in `_set_up_cluster`
 
         prepare.spread_leaders(self._layout, self._raise_if_stopped)

@@ -27,11 +27,11 @@ from board_cli.deployment.state import State
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.processes.forks import Forks
+from board_cli.running.processes.forks import Forks
+from board_cli.running.startup.loop_compiler import LoopCompiler
+from board_cli.running.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_privacy
+from board_cli.running.startup.steps import Say
 from board_cli.securing.embedded import Security
-from board_cli.startup.loop_compiler import LoopCompiler
-from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_privacy
-from board_cli.startup.steps import Say
 from board_cli.supervisor import process_api
 from board_cli.supervisor.actions import Actions
 from board_cli.supervisor.children import POLL_SECONDS, Children

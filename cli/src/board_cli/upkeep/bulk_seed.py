@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable
 
 from rich.progress import Progress
 
-from board_cli.clients.groups import BrokerSilent, group_lags
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
+from board_cli.running.clients.groups import BrokerSilent, group_lags
 from board_cli.sample.copies import Copies
 from board_cli.sample.history import Record
 from board_cli.services import SERVICES

@@ -15,7 +15,7 @@ from rich.filesize import decimal
 from rich.progress import Progress
 
 from board_cli.errors import CliError
-from board_cli.startup.preconditions import FREE_BYTES_MIN
+from board_cli.running.startup.preconditions import FREE_BYTES_MIN
 
 ZIP_MAGIC = b"PK\x03\x04"
 MESSAGES = "messages.jsonl"

@@ -20,7 +20,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.deployment.lock import Lock
 from board_cli.errors import CliError, cause_in
 from board_cli.installation import PROGRAM
-from board_cli.processes.parenthood import die_with_parent
+from board_cli.running.processes.parenthood import die_with_parent
 from board_cli.sample import ledger
 from board_cli.services import SERVICES, Service
 from board_cli.terminal import Terminal

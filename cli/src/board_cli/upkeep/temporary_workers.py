@@ -8,9 +8,9 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
-from board_cli.clients.groups import group_positions
 from board_cli.deployment.layout import Layout
-from board_cli.processes.parenthood import die_with_parent
+from board_cli.running.clients.groups import group_positions
+from board_cli.running.processes.parenthood import die_with_parent
 from board_cli.services import SERVICES, TOPICS, Service
 from board_cli.terminal import Terminal
 from board_cli.upkeep.purging import cluster

@@ -4,10 +4,10 @@ from collections.abc import Callable, Sequence
 
 from tinykraft_cluster.values import Position
 
-from board_cli.clients.groups import BrokerSilent, group_positions, wait_for_groups, what_is_behind
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.groups import BrokerSilent, group_positions, wait_for_groups, what_is_behind
 
 WRITING_CONTINUES = (
     "writing continues, and only a quiet board can be compared: press Stop traffic in the console, "

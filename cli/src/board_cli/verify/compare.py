@@ -11,7 +11,7 @@ from itertools import takewhile
 
 from rich.progress import Progress
 
-from board_cli.clients.api import Board, Json, is_emptied
+from board_cli.running.clients.api import Board, Json, is_emptied
 from board_cli.sample.ledger import Entry
 from board_cli.verify import excerpts
 from board_cli.verify.delays import EVICTED, Delayed

@@ -9,7 +9,7 @@ from collections.abc import Container, Iterator
 
 import requests
 
-from board_cli.clients.api import Board, Json
+from board_cli.running.clients.api import Board, Json
 from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.5

@@ -13,7 +13,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 
-from board_cli.clients.api import Json
+from board_cli.running.clients.api import Json
 from board_cli.verify import excerpts
 from board_cli.verify.causes import Causes, Key, Text, fold, hash_name, is_imported
 from board_cli.verify.compare import Differences

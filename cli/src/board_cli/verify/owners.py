@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from rich.progress import Progress
 
-from board_cli.clients.api import Board, Json
+from board_cli.running.clients.api import Board, Json
 from board_cli.sample.ledger import Entry
 from board_cli.verify.delays import Delayed
 from board_cli.verify.log_view import LogView

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from board_cli.clients.api import Board
+from board_cli.running.clients.api import Board
 from board_cli.sample.ledger import Entry
 
 # Maps an operation in the ledger (the load generator's record of its writes) to the staff action that undoes it in bulk.

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from rich.progress import Progress
 
-from board_cli.clients.api import Board, Json, Refused
+from board_cli.running.clients.api import Board, Json, Refused
 from board_cli.verify.compare import Differences
 from board_cli.verify.owners import OwnerData
 

@@ -9,8 +9,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from board_cli.clients.valkey import server_urls
 from board_cli.errors import CliError
+from board_cli.running.clients.valkey import server_urls
 from board_cli.terminal import Terminal
 from board_cli.upkeep.purging import valkey as step
 from peers.valkey import ValkeyServer, replicate, sentinel, valkey

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Cuts Valkey's append-only files at the first damage, and then runs the arguments, if any. Start it in Valkey's directory.
 # A power cut can leave zeros in a file, or half a command in a file that is not the last. Valkey refuses to start on both.
-# Compose and the chart have a copy each, and `./board up` does the same in board_cli/startup/valkey_repair.py.
+# Compose and the chart have a copy each, and `./board up` does the same in board_cli/running/startup/valkey_repair.py.
 set -e
 is_cut=
 for file in $(printf '%s\n' appendonlydir/*.incr.aof | sort -t . -k 3n); do

@@ -9,8 +9,8 @@ from django.utils.functional import classproperty
 
 if TYPE_CHECKING:
     from servicekit.projections.projecting import DocumentProjection
-    from servicekit.runtime.processes import Component
     from servicekit.telemetry.metrics import Source
+    from servicekit.worker.processes import Component
 
 
 class ServiceConfig(AppConfig):
@@ -20,7 +20,7 @@ class ServiceConfig(AppConfig):
     when it is called. A dotted path also works. `manage.py check` reports a misspelt or invalid hook.
     """
 
-    has_servicekit_hooks = True  # `runtime.hooks` reads this, because that layer may not import this class.
+    has_servicekit_hooks = True  # `worker.hooks` reads this, because that layer may not import this class.
 
     worker_components: "Sequence[Callable[[], Component | Sequence[Component] | None] | str]" = ()
     """Factories of the threads that `manage.py worker` runs, such as the outbox relay. Each returns one, a list, or None."""

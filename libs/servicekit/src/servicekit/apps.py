@@ -10,7 +10,7 @@ from django.db.models.signals import pre_migrate
 
 from servicekit import checks, database_checks, name_checks
 from servicekit.app_config import ServiceConfig
-from servicekit.rest.startup import start_before_request
+from servicekit.serving.startup import start_before_request
 
 
 class ServicekitConfig(ServiceConfig):

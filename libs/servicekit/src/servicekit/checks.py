@@ -12,7 +12,7 @@ from django.apps import AppConfig, apps
 from django.core.checks import ERROR, WARNING, CheckMessage
 
 from servicekit.app_config import ServiceConfig
-from servicekit.runtime.hooks import has_hooks, resolve
+from servicekit.worker.hooks import has_hooks, resolve
 
 TAG = "hooks"
 HOOKS = tuple(ServiceConfig.__annotations__)

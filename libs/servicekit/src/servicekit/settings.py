@@ -6,7 +6,8 @@ A service's settings module begins with `from servicekit.settings import *`, and
 import secrets
 from typing import Any
 
-from servicekit.runtime import cors_origins, debug_mode, environment, host_names, public_url, rest_settings
+from servicekit.config import cors_origins, debug_mode, host_names, public_url, rest_settings
+from servicekit.runtime import environment
 
 # It tells a service from another project, where names such as JOBS or REPUBLISH may mean something else.
 SERVICEKIT_SERVICE = True

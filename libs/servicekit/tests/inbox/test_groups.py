@@ -14,8 +14,8 @@ from servicekit.inbox import Record, handles, handling, letters
 from servicekit.inbox.handling import make_inbox
 from servicekit.inbox.management.commands import inbox_groups
 from servicekit.inbox.models import ClosedLetter, ConsumedEvent, ConsumedPosition, ConsumerGroup, DeadLetter
-from servicekit.runtime.processes import make_worker
 from servicekit.testing import deliver
+from servicekit.worker.processes import make_worker
 
 pytestmark = pytest.mark.usefixtures("database")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)

@@ -5,9 +5,9 @@ from unittest.mock import Mock
 import pytest
 from peers.valkey import valkey
 from redis import exceptions
+from servicekit.config.project import service_name
 from servicekit.outbox import changes
 from servicekit.runtime import change_feed
-from servicekit.runtime.project import service_name
 from servicekit.runtime.valkey_names import CHANGES_CHANNEL
 
 

@@ -155,7 +155,7 @@ def test_a_periodic_component_sleeps_only_as_the_leader_without_work_or_error(
             return False
 
     monkeypatch.setattr("servicekit.outbox.lease.is_held_elsewhere", lambda: is_standby)
-    monkeypatch.setattr("servicekit.runtime.periodic.connections", Mock())
+    monkeypatch.setattr("servicekit.worker.periodic.connections", Mock())
     monkeypatch.setattr(idling, "sleep", sleep := Mock())
     Sweeper(5, errors=(OSError,)).run(Mock(wait=Mock(side_effect=[False, False, True]), is_set=lambda: False))
     assert sleep.call_count == sleeps

@@ -14,7 +14,7 @@ from service_suite import Database
 from servicekit.outbox import lease
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.models import RelayLease
-from servicekit.runtime.periodic import STANDBY_SECONDS
+from servicekit.worker.periodic import STANDBY_SECONDS
 
 
 class Work(LeaderPeriodic):

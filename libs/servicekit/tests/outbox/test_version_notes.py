@@ -8,11 +8,11 @@ from unittest.mock import Mock
 import pytest
 from django.db import transaction
 from redis import Redis
+from servicekit.config.project import service_name
 from servicekit.outbox import NewEvent, publish, publish_all, version_notes
 from servicekit.outbox.changes import Changes
 from servicekit.outbox.publishing import now
 from servicekit.outbox.version_notes import Note, VersionNotes
-from servicekit.runtime.project import service_name
 from servicekit.runtime.valkey_names import VERSION_NOTES, VERSION_NOTES_COVERAGE, VERSION_NOTES_HEAD
 from waiting import wait_until
 

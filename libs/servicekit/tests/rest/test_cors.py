@@ -7,9 +7,9 @@ from unittest.mock import Mock
 import pytest
 from django.core.exceptions import BadRequest, SuspiciousOperation
 from django.test import Client
+from servicekit.config import cors_origins
 from servicekit.rest import cors, headers
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime import cors_origins
 
 ALLOWED = "access-control-allow-origin"
 NAMED = "https://app.example.org"

@@ -29,9 +29,9 @@ from servicekit.projections.worker import is_read
 from servicekit.rest import problems
 from servicekit.runtime import outages
 from servicekit.runtime.outages import is_database_outage, is_permanent
-from servicekit.runtime.periodic import Periodic
 from servicekit.telemetry.registry import Registry
 from servicekit.upkeep.republishing import watch
+from servicekit.worker.periodic import Periodic
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
 

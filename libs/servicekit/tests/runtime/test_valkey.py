@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from board_cli.clients.valkey import server_urls
+from board_cli.running.clients.valkey import server_urls
 from redis import RedisError
 from servicekit.runtime import environment, valkey, valkey_async
 from tinykraft.testing.ports import free_ports

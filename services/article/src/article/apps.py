@@ -6,7 +6,7 @@ from django.db.models.signals import post_migrate
 from servicekit.app_config import ServiceConfig
 
 if TYPE_CHECKING:
-    from servicekit.runtime.processes import Component
+    from servicekit.worker.processes import Component
 
 
 def make_backfill() -> "Component":

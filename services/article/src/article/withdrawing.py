@@ -10,7 +10,7 @@ from servicekit.rest import etags
 from servicekit.rest.identity import Caller
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import NotFound, Unavailable
-from servicekit.rest.server import WEB_THREADS
+from servicekit.serving.server import WEB_THREADS
 
 from article import selectors, services, writers
 from article.models import Article

@@ -21,8 +21,8 @@ from rest_framework.exceptions import APIException
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import SHORT
 from servicekit.rest.problems import NotFound, Unavailable
-from servicekit.rest.server import WEB_THREADS
 from servicekit.runtime.circuit_breaker import CircuitBreaker
+from servicekit.serving.server import WEB_THREADS
 
 log = logging.getLogger(__name__)
 # Both timeouts together still end before the web service's request to this service times out.

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from servicekit.app_config import ServiceConfig
 
 if TYPE_CHECKING:
-    from servicekit.runtime.processes import Component
+    from servicekit.worker.processes import Component
 
 
 def make_badge_updater() -> "Component":

@@ -21,7 +21,7 @@ from servicekit.db.plain_sql import execute, places, rows
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import idling
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime.periodic import Periodic
+from servicekit.worker.periodic import Periodic
 
 from notification import badges, locking, model_sql
 from notification.models import ARTICLE, Broadcast, Kind, Notification, Priority, Staff, key_of, where

@@ -15,6 +15,7 @@ from board_events.catalog import CATALOG
 from board_events.topics import TOPICS
 from django.db import DataError, transaction
 from redis import RedisError
+from servicekit.config.project import bootstrap_servers
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.consuming.positions import DependencyDown, Partition, Step
 from servicekit.consuming.rebuild import Filling, RebuildFailed, Rebuilt, require_complete
@@ -23,7 +24,6 @@ from servicekit.envelope import Envelope, NewerVersion
 from servicekit.inbox.handling import Handler, make_inbox
 from servicekit.inbox.outages import guarded
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime.project import bootstrap_servers
 from servicekit.runtime.valkey_errors import raise_unless_outage
 
 from notification import badges, consumers, locking

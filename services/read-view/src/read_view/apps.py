@@ -7,7 +7,7 @@ from servicekit.app_config import ServiceConfig
 from read_view import consumers
 
 if TYPE_CHECKING:
-    from servicekit.runtime.processes import Component
+    from servicekit.worker.processes import Component
 
 
 def make_evictor() -> "Component":

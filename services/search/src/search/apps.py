@@ -9,7 +9,7 @@ from servicekit.checks import TAG
 
 if TYPE_CHECKING:
     from servicekit.consuming import GroupConsumer
-    from servicekit.runtime.periodic import Periodic
+    from servicekit.worker.periodic import Periodic
 
 
 def make_consumer() -> "GroupConsumer":

@@ -12,7 +12,7 @@ from django.conf import settings
 from servicekit.consuming.positions import DependencyDown
 from servicekit.outbox import log_checks
 from servicekit.projections.worker import is_read
-from servicekit.runtime.periodic import Periodic
+from servicekit.worker.periodic import Periodic
 
 from search.positions import IndexPositions
 from search.tables import LIVE, TOPICS

@@ -16,8 +16,8 @@ from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Table
 
 from board_web.accounts import events as account_events
 from board_web.accounts.models import User
-from board_web.counting import events as counting_events
-from board_web.counting.models import Views
+from board_web.forum.counting import events as counting_events
+from board_web.forum.counting.models import Views
 
 NAME, STANDING = "name", "standing"
 

@@ -4,7 +4,7 @@ from servicekit.urls import urlpatterns
 
 __all__ = ["urlpatterns"]
 
-handler400 = "board_web.ui.errors.bad_request"
-handler403 = "board_web.ui.errors.forbidden"
-handler404 = "board_web.ui.errors.not_found"
-handler500 = "board_web.ui.errors.server_error"
+handler400 = "board_web.shared.ui.errors.bad_request"
+handler403 = "board_web.shared.ui.errors.forbidden"
+handler404 = "board_web.shared.ui.errors.not_found"
+handler500 = "board_web.shared.ui.errors.server_error"

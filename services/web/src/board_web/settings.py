@@ -11,11 +11,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-from servicekit.runtime import board_mode, environment
+from servicekit.config import board_mode
+from servicekit.runtime import environment
 from servicekit.settings import *
 from tinykraft_wire.client.security import ClientSecurity
 
-from board_web.deployment import (
+from board_web.base.deployment import (
     control,
     group_filter,
     is_published_on_loopback,
@@ -25,8 +26,8 @@ from board_web.deployment import (
     replaying_urls,
     services_off,
 )
-from board_web.mail import smtp
-from board_web.uploads import locations
+from board_web.forum.mail import smtp
+from board_web.shared.uploads import locations
 
 SERVICE = "board_web"
 ASGI_APPLICATION = "board_web.asgi.application"
@@ -41,24 +42,24 @@ SERVER_HOOKS = [
 # The server app comes first, so that its ASGI command `web` overrides servicekit's.
 INSTALLED_APPS = [
     "board_web.server",
-    "board_web.pages",
-    "board_web.learn",
-    "board_web.api_docs",
-    "board_web.console",
+    "board_web.forum.pages",
+    "board_web.kafka.learn",
+    "board_web.forum.api_docs",
+    "board_web.kafka.console",
     "board_web.accounts",
-    "board_web.counting",
-    "board_web.site",
-    "board_web.moderation",
-    "board_web.personal",
-    "board_web.mail",
-    "board_web.staff",
-    "board_web.notifications",
-    "board_web.visits",
-    "board_web.saved",
-    "board_web.members",
-    "board_web.pictures",
-    "board_web.importing",
-    "board_web.exporting",
+    "board_web.forum.counting",
+    "board_web.base.site",
+    "board_web.forum.moderation",
+    "board_web.club.personal",
+    "board_web.forum.mail",
+    "board_web.club.staff",
+    "board_web.forum.notifications",
+    "board_web.forum.visits",
+    "board_web.forum.saved",
+    "board_web.forum.members",
+    "board_web.forum.pictures",
+    "board_web.club.importing",
+    "board_web.club.exporting",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",
@@ -73,10 +74,10 @@ MIDDLEWARE = [
     "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
     "board_web.server.cors.CorsMiddleware",
-    "board_web.proxy_health.ProxyHealthMiddleware",
-    "board_web.pages.proxy_problems.ProxyProblemsMiddleware",
+    "board_web.server.proxy_health.ProxyHealthMiddleware",
+    "board_web.forum.pages.proxy_problems.ProxyProblemsMiddleware",
     "django.middleware.security.SecurityMiddleware",
-    "board_web.pages.middleware.TextGZipMiddleware",
+    "board_web.forum.pages.middleware.TextGZipMiddleware",
     "servicekit.rest.conditions.ConditionsMiddleware",
     "django.middleware.http.ConditionalGetMiddleware",
     "django.contrib.sessions.middleware.SessionMiddleware",
@@ -85,8 +86,8 @@ MIDDLEWARE = [
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
-    "board_web.pages.middleware.PagesMiddleware",
-    "board_web.ui.reading.ReadingMiddleware",
+    "board_web.forum.pages.middleware.PagesMiddleware",
+    "board_web.shared.ui.reading.ReadingMiddleware",
     "servicekit.rest.unknown_names.UnknownNamesMiddleware",
 ]
 CORS_URLS_REGEX = r"""(?x)
@@ -99,16 +100,20 @@ TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
         "OPTIONS": {
-            "loaders": [("django.template.loaders.cached.Loader", ["board_web.ui.template_loader.Loader"])],
-            "builtins": ["board_web.ui.reversing"],
-            "libraries": {"i18n": "board_web.ui.translating"},
-            "context_processors": ["board_web.ui.context.page", "board_web.console.access.console", "board_web.mail.views.page"],
+            "loaders": [("django.template.loaders.cached.Loader", ["board_web.shared.ui.template_loader.Loader"])],
+            "builtins": ["board_web.shared.ui.reversing"],
+            "libraries": {"i18n": "board_web.shared.ui.translating"},
+            "context_processors": [
+                "board_web.shared.ui.context.page",
+                "board_web.kafka.console.access.console",
+                "board_web.forum.mail.views.page",
+            ],
         },
     }
 ]
 # Whether this process is `./board console`, which shows any cluster and has no board behind it.
 # It selects the console's backend (`console.backend`), which is what the pages ask.
-CONSOLE_IS_STANDALONE = os.environ.get("DJANGO_SETTINGS_MODULE") == "board_web.standalone.settings"
+CONSOLE_IS_STANDALONE = os.environ.get("DJANGO_SETTINGS_MODULE") == "board_web.kafka.standalone.settings"
 CONSOLE_SECURITY: ClientSecurity | None = None  # That command sets it from --command-config.
 CONSOLE_GROUPS = group_filter()  # The consumer groups that the pages, the JSON and the metrics show.
 DATABASES = {} if CONSOLE_IS_STANDALONE else {"default": environment.database()}
@@ -147,18 +152,18 @@ STATIC_ROOT = Path(tempfile.gettempdir()) / f"board-web-{secrets.token_hex(8)}"
 _uploads = environment.text("BOARD_UPLOADS", "uploads")
 STORAGES = {
     "default": locations.bucket_settings(_uploads) if locations.is_url(_uploads) else {"BACKEND": locations.DIRECTORY_BACKEND},
-    "staticfiles": {"BACKEND": "board_web.pages.storage.PagesStorage"},
+    "staticfiles": {"BACKEND": "board_web.forum.pages.storage.PagesStorage"},
 }
 # Uploads. No web server may publish this directory, because a view checks who may see each file.
 MEDIA_ROOT = Path("uploads" if locations.is_url(_uploads) else _uploads).absolute()
 FILE_UPLOAD_PERMISSIONS, FILE_UPLOAD_DIRECTORY_PERMISSIONS = 0o600, 0o700
-FILE_UPLOAD_HANDLERS = ["board_web.pictures.files.NamelessUploadHandler"]
+FILE_UPLOAD_HANDLERS = ["board_web.forum.pictures.files.NamelessUploadHandler"]
 PICTURE_QUOTA_MB = environment.whole_number("BOARD_PICTURE_QUOTA_MB", 500, smallest=0, largest=1_000_000)
 
 if DEBUG:  # Templates and static files are read from their sources at each request.
     MIDDLEWARE.insert(0, "servicekit.rest.debug_pages.DebugPagesMiddleware")
-    MIDDLEWARE.insert(1, "board_web.pages.source_files.SourceFilesMiddleware")
-    TEMPLATES[0]["OPTIONS"]["loaders"] = ["board_web.ui.template_loader.Loader"]
+    MIDDLEWARE.insert(1, "board_web.forum.pages.source_files.SourceFilesMiddleware")
+    TEMPLATES[0]["OPTIONS"]["loaders"] = ["board_web.shared.ui.template_loader.Loader"]
     STORAGES["staticfiles"] = {"BACKEND": "django.contrib.staticfiles.storage.StaticFilesStorage"}
 
 SECRET_KEY = read_secret_key()
@@ -181,7 +186,7 @@ MODE = board_mode.read()
 # board has the same SECRET_KEY as its original, and so needs BOARD_COOKIE_SUFFIX to differ.
 _cookie_id = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]
 SESSION_COOKIE_NAME, CSRF_COOKIE_NAME = f"session_{_cookie_id}", f"csrf_{_cookie_id}"
-CSRF_FAILURE_VIEW = "board_web.pages.views.accounts.csrf_failure"
+CSRF_FAILURE_VIEW = "board_web.forum.pages.views.accounts.csrf_failure"
 SESSION_COOKIE_AGE = 30 * 24 * 3600
 
 # Without a PUBLIC_URL, absolute links begin with this URL, at which the board's own machine reaches the pages.

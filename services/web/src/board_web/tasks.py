@@ -5,12 +5,12 @@ from typing import Any
 
 from celery import Task, shared_task
 
-from board_web.mail.approval_mail import APPROVALS
-from board_web.mail.notification_mail import BATCHES
-from board_web.mail.reset_mail import RESET_MAILS
-from board_web.mail.subscriptions import CONFIRMATIONS
-from board_web.personal.export_files import EXPORTS
-from board_web.task_rows import Kind
+from board_web.base.task_rows import Kind
+from board_web.club.personal.export_files import EXPORTS
+from board_web.forum.mail.approval_mail import APPROVALS
+from board_web.forum.mail.notification_mail import BATCHES
+from board_web.forum.mail.reset_mail import RESET_MAILS
+from board_web.forum.mail.subscriptions import CONFIRMATIONS
 
 
 @shared_task(name=RESET_MAILS.task, bind=True, max_retries=None)

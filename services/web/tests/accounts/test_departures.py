@@ -9,7 +9,7 @@ from typing import Any
 from board_web.accounts import limits, selectors
 from board_web.accounts.models import Attempts
 from board_web.accounts.services import account_create
-from board_web.personal.leaving import account_delete
+from board_web.club.personal.leaving import account_delete
 
 
 def test_deleted_account_is_distinguished_from_an_unknown_id_and_loses_its_login_attempts(database: Any) -> None:

@@ -3,7 +3,7 @@
 import pytest
 from board_web.accounts import renaming, selectors, services
 from board_web.accounts.models import User
-from board_web.pictures import uses
+from board_web.forum.pictures import uses
 from django.db import OperationalError
 from service_suite import SQLITE_VARIABLES_MAX
 

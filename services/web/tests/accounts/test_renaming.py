@@ -8,8 +8,8 @@ import pytest
 from at_once import at_once
 from board_web.accounts import events, expiry, renaming, selectors, services
 from board_web.accounts.models import FormerName, User
-from board_web.mail import reset_mail
-from board_web.personal import export, leaving
+from board_web.club.personal import export, leaving
+from board_web.forum.mail import reset_mail
 from django.db.models import F
 from servicekit.rest.problems import BadInput, FieldConflict
 from servicekit.testing import published

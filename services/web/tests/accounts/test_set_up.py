@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from board_web.accounts import admission, services, set_up, standing
 from board_web.accounts.models import SetUp, User
-from board_web.mail.models import ConfirmationMail
+from board_web.forum.mail.models import ConfirmationMail
 from django.core.management import call_command
 from django.db import connection
 from django.utils import timezone

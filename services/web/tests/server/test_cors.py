@@ -4,10 +4,10 @@ import asyncio
 from typing import Any
 
 import pytest
+from board_web.base.site.current import current
+from board_web.base.site.models import Site
 from board_web.server.cors import CrossOrigin
-from board_web.site.current import current
-from board_web.site.models import Site
-from servicekit.rest.serving.asgi import refuse
+from servicekit.serving.asgi import refuse
 
 ORIGIN = b"http://localhost:5173"
 

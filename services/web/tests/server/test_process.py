@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 import requests
 from board_services import BoardServices
-from board_web.request_threads import REQUESTS_MAX
+from board_web.base.request_threads import REQUESTS_MAX
 from django.core.management import call_command
 from draining import assert_drains
 from peers.valkey import valkey

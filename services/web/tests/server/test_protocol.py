@@ -16,8 +16,8 @@ from unittest.mock import Mock
 
 import pytest
 import uvicorn
-from board_web import request_threads
-from servicekit.rest.serving import protocol
+from board_web.base import request_threads
+from servicekit.serving import protocol
 from uvicorn.server import ServerState
 from waiting import wait_until
 

@@ -23,10 +23,10 @@ from board_cli.deployment.environments import python_variables
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.errors import CliError, cause_in
-from board_cli.processes import fork_server
-from board_cli.processes.forks import ForkServer
-from board_cli.processes.launching import Forked, launch
-from board_cli.processes.parenthood import can_adopt, die_with_parent
+from board_cli.running.processes import fork_server
+from board_cli.running.processes.forks import ForkServer
+from board_cli.running.processes.launching import Forked, launch
+from board_cli.running.processes.parenthood import can_adopt, die_with_parent
 from board_cli.services import Service
 from board_cli.upkeep.backups.archive import CHUNK_BYTES
 from board_cli.waiting import attempts

@@ -16,8 +16,8 @@ from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.startup.preconditions import DISK_HAS, FREE_BYTES_MIN
 from board_cli.services import SERVICES
-from board_cli.startup.preconditions import DISK_HAS, FREE_BYTES_MIN
 from board_cli.upkeep.backups.archive import KEYS, UPLOADS
 
 

@@ -16,7 +16,7 @@ from tinykraft_wire.macos import fsync_path, full_fsync
 from board_cli.deployment.current import deployment
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.startup.preconditions import FREE_BYTES_MIN
+from board_cli.running.startup.preconditions import FREE_BYTES_MIN
 
 DRAFT_PREFIX = ".unfinished-backup-"
 NO_ROOM_ERRNOS = (errno.ENOSPC, errno.EDQUOT)

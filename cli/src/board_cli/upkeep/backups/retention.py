@@ -4,9 +4,9 @@ import shutil
 from datetime import UTC, datetime
 from pathlib import Path
 
-from board_cli.startup import preconditions
+from board_cli.running.startup import preconditions
 
-PATTERN = "nightly-*.zip"  # Web offers the newest for download (`board_web.staff.backup_files`).
+PATTERN = "nightly-*.zip"  # Web offers the newest for download (`board_web.club.staff.backup_files`).
 STEM = "nightly-%Y-%m-%dT%H%M%SZ"  # The time, in UTC, at which the backup began.
 INCOMPLETE_SUFFIX = ".incomplete.zip"  # Such an archive can be restored, but lacks uploads that the board has lost.
 KEPT = 7

@@ -5,9 +5,9 @@ from collections.abc import Collection, Mapping
 from tinykraft_cluster.snapshots import NoResponse
 from tinykraft_cluster.values import Cluster, Partition, TopicPartition
 
-from board_cli.clients.groups import cluster_snapshot, group_positions
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.running.clients.groups import cluster_snapshot, group_positions
 from board_cli.services import GROUPS
 from board_cli.upkeep.purging.waiting import POLL_SECONDS, Left
 from board_cli.waiting import attempts

@@ -10,7 +10,7 @@ from tinykraft_wire.macos import fsync_path
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.drills import drill_lock
-from board_cli.processes.log_rotation import ROTATED_SUFFIX
+from board_cli.running.processes.log_rotation import ROTATED_SUFFIX
 from board_cli.upkeep.purging.cluster import Offsets
 from board_cli.upkeep.purging.waiting import Left
 

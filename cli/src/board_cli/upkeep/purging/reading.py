@@ -4,7 +4,7 @@ import json
 
 from confluent_kafka import Message
 
-from board_cli.clients.records import Ranges, records
+from board_cli.running.clients.records import Ranges, records
 from board_cli.upkeep.purging.cluster import Offsets
 
 # After an event whose type has one of these suffixes, the log may contain a text or name that the databases no longer have. The

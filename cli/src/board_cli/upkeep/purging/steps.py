@@ -13,11 +13,11 @@ from datetime import UTC, datetime
 from functools import partial
 from itertools import islice
 
-from board_cli.clients.records import records
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
 from board_cli.errors import CliError
+from board_cli.running.clients.records import records
 from board_cli.services import SERVICES, TOPICS, Service, dead_letter_topics
 from board_cli.terminal import Terminal
 from board_cli.upkeep.purging import cluster, files, reading

@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 from redis import Redis, RedisError, ResponseError
 from servicekit.runtime.valkey_errors import is_outage
 
-from board_cli.clients.valkey import connect, server_urls, with_address
 from board_cli.errors import CliError
+from board_cli.running.clients.valkey import connect, server_urls, with_address
 from board_cli.terminal import Terminal
 from board_cli.upkeep.purging.waiting import Left, wait_for
 

@@ -38,8 +38,8 @@ from servicekit.consuming.skipped_types import SkippedTypes
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion
 from servicekit.runtime import crash_points
-from servicekit.runtime.kafka_reader import is_end
 from servicekit.telemetry.events import processed_batch, processing
+from servicekit.worker.kafka_reader import is_end
 
 log = logging.getLogger(__name__)
 # No record is at fault for these errors, so they count against no retries, and the consumer's loop deals with them.

@@ -13,7 +13,7 @@ from confluent_kafka import Message
 from servicekit.consuming.positions import Partition, Step
 from servicekit.consuming.records import Record, partition_of
 from servicekit.envelope import Envelope, UnknownType
-from servicekit.runtime.kafka_reader import is_end
+from servicekit.worker.kafka_reader import is_end
 
 # The most bytes of values in a batch, unless it has only one record. The size of a poll limits the number of records.
 _BYTES_MAX = 1024 * 1024

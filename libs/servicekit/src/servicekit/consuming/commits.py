@@ -12,11 +12,11 @@ from collections.abc import Iterable, Mapping
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
+from servicekit.config.project import commit_interval_ms
 from servicekit.consuming.last_records import LastRecord
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.read_ranges import ReadRange
 from servicekit.runtime.outages import is_kafka_outage
-from servicekit.runtime.project import commit_interval_ms
 
 log = logging.getLogger(__name__)
 # Timed work may run this much too early, because librdkafka counts whole milliseconds and so may end a poll before its timeout.

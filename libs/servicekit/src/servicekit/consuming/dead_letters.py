@@ -14,11 +14,11 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from tinykraft_wire.client.delivery_reports import produce_and_wait
 from tinykraft_wire.client.failover import with_failover
 
+from servicekit.config import kafka_config
+from servicekit.config.project import kafka_options
 from servicekit.consuming import records
 from servicekit.consuming.positions import Step
 from servicekit.envelope import format_time
-from servicekit.runtime import kafka_config
-from servicekit.runtime.project import kafka_options
 from servicekit.telemetry import metrics
 
 log = logging.getLogger(__name__)

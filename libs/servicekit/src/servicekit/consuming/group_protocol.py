@@ -14,7 +14,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message
 from tinykraft_wire.client.offers import offers_consumer_groups
 from tinykraft_wire.client.security import ClientSecurity, SecurityError
 
-from servicekit.runtime.project import prefers_consumer_protocol
+from servicekit.config.project import prefers_consumer_protocol
 
 log = logging.getLogger(__name__)
 SETTING, CLASSIC, CONSUMER = "group.protocol", "classic", "consumer"

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from confluent_kafka import Consumer, TopicPartition
 
 from servicekit.consuming.positions import Partition
-from servicekit.runtime.kafka_reader import READ_AHEAD_KB, READER_GROUP, is_end, reader
+from servicekit.worker.kafka_reader import READ_AHEAD_KB, READER_GROUP, is_end, reader
 
 __all__ = [
     "POLL_SECONDS",

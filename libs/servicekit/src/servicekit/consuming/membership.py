@@ -9,12 +9,12 @@ from confluent_kafka import Consumer, Message, TopicPartition
 from tinykraft_wire.client import failover
 from tinykraft_wire.client.closing import close_consumer
 
+from servicekit.config import debug_mode, kafka_config
+from servicekit.config.project import fetch_wait_ms, kafka_options
 from servicekit.consuming.assignment import Assignment
 from servicekit.consuming.group_protocol import GroupProtocol
 from servicekit.consuming.missing_topics import MissingTopics, without_unmatched_patterns
 from servicekit.consuming.topics import Topics
-from servicekit.runtime import debug_mode, kafka_config
-from servicekit.runtime.project import fetch_wait_ms, kafka_options
 
 DEBUG_POLL_INTERVAL_MS = 3_600_000
 

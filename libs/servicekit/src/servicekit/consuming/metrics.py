@@ -9,11 +9,11 @@ from functools import cached_property
 from confluent_kafka import IsolationLevel
 from confluent_kafka.admin import OffsetSpec
 
+from servicekit.config import kafka_config
+from servicekit.config.project import bootstrap_servers, kafka_options
 from servicekit.consuming.admin_client import RenewedAdminClient
 from servicekit.consuming.committed_offsets import CommittedOffsets
 from servicekit.consuming.topics import list_offsets
-from servicekit.runtime import kafka_config
-from servicekit.runtime.project import bootstrap_servers, kafka_options
 from servicekit.telemetry import metrics
 from servicekit.telemetry.metrics import Sample
 

@@ -31,7 +31,7 @@ from servicekit.consuming.positions import (
 )
 from servicekit.consuming.records import partition_of
 from servicekit.consuming.topics import Topics
-from servicekit.runtime.kafka_reader import is_end
+from servicekit.worker.kafka_reader import is_end
 
 log = logging.getLogger(__name__)
 SILENCE_SECONDS = 10.0  # How long a resumed partition may send nothing before a new client asks whether it has a leader.

@@ -8,12 +8,12 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from confluent_kafka import Consumer, Message, TopicPartition
 
+from servicekit.config.project import consumer_stall_seconds
 from servicekit.consuming.commits import EARLY_SECONDS, OffsetCommits
 from servicekit.consuming.overlap import Overlap
 from servicekit.consuming.positions import KeepsProgress, Partition, PositionMoved, Progress, Projection
 from servicekit.consuming.records import partition_of
 from servicekit.consuming.stalls import StallWatch
-from servicekit.runtime.project import consumer_stall_seconds
 
 # How often the consumer reports its progress and, when idle, compares its positions with the stored ones.
 CHECK_SECONDS = 1.0

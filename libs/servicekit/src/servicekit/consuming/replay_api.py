@@ -11,11 +11,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from servicekit.config.project import bootstrap_servers, inbox_group
 from servicekit.consuming.positions import DependencyDown
 from servicekit.rest.fields import StringField
 from servicekit.rest.identity import caller_of
 from servicekit.rest.problems import Conflict, NotFound, Unavailable
-from servicekit.runtime.project import bootstrap_servers, inbox_group
 
 TOPIC_MAX = 249
 PARTITION_MAX, OFFSET_MAX = 2**31 - 1, 2**63 - 2

@@ -44,8 +44,8 @@ from servicekit.consuming.redundant import RedundantRecords
 from servicekit.consuming.retries import Retries, RetryPolicy
 from servicekit.consuming.subscriptions import is_unwanted_dead_letter_topic
 from servicekit.envelope import NewerVersion
-from servicekit.runtime.linger import Linger
 from servicekit.runtime.outages import log_failure
+from servicekit.worker.linger import Linger
 
 log = logging.getLogger(__name__)
 BATCH = 200

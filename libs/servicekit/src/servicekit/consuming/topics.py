@@ -9,9 +9,9 @@ from typing import Any
 from confluent_kafka import OFFSET_END, IsolationLevel, KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec, ResourceType
 
+from servicekit.config import kafka_config
+from servicekit.config.project import kafka_options
 from servicekit.consuming.admin_client import RenewedAdminClient
-from servicekit.runtime import kafka_config
-from servicekit.runtime.project import kafka_options
 
 TIMEOUT_SECONDS = 3.0
 # librdkafka's default. Each query asks for the metadata that it needs, and a client that a broker keeps waiting is replaced.

@@ -10,7 +10,7 @@ from servicekit.app_config import ServiceConfig
 from servicekit.inbox.discovery import check_consumers
 
 if TYPE_CHECKING:
-    from servicekit.runtime.processes import Component
+    from servicekit.worker.processes import Component
 
 
 def make_consumers() -> "Sequence[Component]":

@@ -2,9 +2,9 @@
 
 import threading
 
+from servicekit.config.project import bootstrap_servers
 from servicekit.inbox.handling import declared_groups, make_consumer, make_inbox
 from servicekit.inbox.starting import COMMITTED, Places
-from servicekit.runtime.project import bootstrap_servers
 
 
 def catch_up(stop: threading.Event) -> bool:

@@ -20,6 +20,7 @@ from django.db.migrations.recorder import MigrationRecorder
 from django.utils import timezone
 from tinykraft_wire.client.closing import closing_consumer
 
+from servicekit.config.project import bootstrap_servers
 from servicekit.consuming import replaying
 from servicekit.consuming.dead_letters import IS_STORED, REASON_MAX, Failure, dead_letter_topic
 from servicekit.consuming.log_ends import POLL_SECONDS, is_end, reader
@@ -33,7 +34,6 @@ from servicekit.inbox import letter_rows, stored_groups
 from servicekit.inbox.handling import declared_groups, make_inbox
 from servicekit.inbox.models import ClosedLetter, LetterTopic, database
 from servicekit.inbox.outages import guarded
-from servicekit.runtime.project import bootstrap_servers
 
 READ_TIMEOUT_SECONDS = 15.0
 _DENIED = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.GROUP_AUTHORIZATION_FAILED)

@@ -19,6 +19,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import InternalError, connections, transaction
 from django.dispatch import Signal
 
+from servicekit.config import project
 from servicekit.consuming.positions import Step
 from servicekit.consuming.records import TOMBSTONE, Record
 from servicekit.consuming.retries import RetryLater as RetryLater  # noqa: PLC0414 - handlers import it from here
@@ -37,7 +38,6 @@ from servicekit.inbox.outages import close_broken_connections, guarded
 from servicekit.inbox.positions import TablePositions
 from servicekit.inbox.starting import Start, StartingPositions, configured_start
 from servicekit.inbox.stored_groups import Declared, HandlerNames
-from servicekit.runtime import project
 
 log = logging.getLogger(__name__)
 GROUP_NAME_MAX = 200

@@ -7,6 +7,7 @@ import time
 from django.db import Error, connections
 from django.db.models import Count
 
+from servicekit.config.project import bootstrap_servers, console_has_dead_letters
 from servicekit.consuming.positions import DependencyDown
 from servicekit.inbox import letters
 from servicekit.inbox.earlier_letters import EarlierLetters
@@ -14,7 +15,6 @@ from servicekit.inbox.handling import declared_groups
 from servicekit.inbox.letter_rows import open_letters
 from servicekit.inbox.models import database
 from servicekit.runtime.outages import log_failure
-from servicekit.runtime.project import bootstrap_servers, console_has_dead_letters
 
 log = logging.getLogger(__name__)
 # The import is repeated, because a worker of the last release may still write letters during a rolling upgrade.

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from django.utils import timezone
 
+from servicekit.config.project import bootstrap_servers
 from servicekit.consuming import replaying
 from servicekit.consuming.dead_letters import Failure
 from servicekit.consuming.positions import StartRefused, Step
@@ -20,7 +21,6 @@ from servicekit.inbox.letter_rows import columns_of, open_letters, record_of
 from servicekit.inbox.models import DeadLetter, database
 from servicekit.inbox.outages import guarded
 from servicekit.inbox.positions import KEEP
-from servicekit.runtime.project import bootstrap_servers
 
 # The age from which `close_handled` checks a letter. It leaves time for a worker that is stopped for a while.
 CHECKED_AFTER = KEEP / 2

@@ -9,10 +9,10 @@ import re
 from tinykraft_wire.client.group_members import client_ids
 from tinykraft_wire.client.security import ClientSecurity, SecurityError
 
+from servicekit.config import kafka_config
+from servicekit.config.project import kafka_options
 from servicekit.consuming.positions import StartRefused
 from servicekit.inbox.models import ConsumerGroup
-from servicekit.runtime import kafka_config
-from servicekit.runtime.project import kafka_options
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 2.0

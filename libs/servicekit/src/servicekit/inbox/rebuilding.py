@@ -9,6 +9,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 from django.db.models import DO_NOTHING, ManyToOneRel, Model, QuerySet
 
+from servicekit.config.project import bootstrap_servers
 from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.consuming.positions import Partition
@@ -19,7 +20,6 @@ from servicekit.inbox.deduplication import HandledEvents
 from servicekit.inbox.handling import make_inbox
 from servicekit.inbox.models import ConsumedPosition, database
 from servicekit.inbox.outages import guarded
-from servicekit.runtime.project import bootstrap_servers
 
 
 def rebuild_of(*models: type[Model], group: str | None = None) -> Rebuild:

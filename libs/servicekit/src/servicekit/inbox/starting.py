@@ -14,6 +14,8 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 
+from servicekit.config import kafka_config
+from servicekit.config.project import kafka_options
 from servicekit.consuming.committed_offsets import CommittedOffsets
 from servicekit.consuming.positions import DependencyDown, Partition, StartRefused
 from servicekit.consuming.subscriptions import is_pattern, is_unwanted_dead_letter_topic, matches
@@ -21,8 +23,6 @@ from servicekit.consuming.topics import Topics
 from servicekit.inbox import ownership
 from servicekit.inbox.outages import guarded
 from servicekit.inbox.positions import TablePositions
-from servicekit.runtime import kafka_config
-from servicekit.runtime.project import kafka_options
 
 log = logging.getLogger(__name__)
 EARLIEST, COMMITTED, LATEST = NAMES = ("earliest", "committed", "latest")

@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from django.db import connections, transaction
 from django.db.models import QuerySet
 
+from servicekit.config.project import inbox_group
 from servicekit.consuming.positions import StartRefused
 from servicekit.db import advisory_locks
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.inbox.deduplication import HandledEvents
 from servicekit.inbox.letter_rows import open_letters
 from servicekit.inbox.models import FIRST_GROUP_ID, ConsumedPosition, ConsumerGroup, database
-from servicekit.runtime.project import inbox_group
 
 HandlerNames = dict[str, list[str]]  # The names of one group's handlers, by the type of event.
 Declared = Mapping[str, HandlerNames]  # By the name of the group.

@@ -9,8 +9,8 @@ from servicekit.app_config import ServiceConfig
 from servicekit.outbox.durability import make_commits_durable
 
 if TYPE_CHECKING:
-    from servicekit.runtime.processes import Component
     from servicekit.telemetry.metrics import Sample
+    from servicekit.worker.processes import Component
 
 
 def outbox_samples() -> "Iterable[Sample]":

@@ -12,10 +12,10 @@ from functools import cache
 
 from redis import RedisError, exceptions
 
+from servicekit.config.project import service_name, valkey_url
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
 from servicekit.runtime import change_feed
 from servicekit.runtime.circuit_breaker import CircuitBreaker
-from servicekit.runtime.project import service_name, valkey_url
 from servicekit.runtime.valkey_errors import is_outage
 from servicekit.runtime.valkey_names import CHANGES_CHANNEL, RECENT_CHANGE
 

@@ -23,7 +23,7 @@ from django.db.models import Model
 from django.db.transaction import TransactionManagementError
 from django.dispatch import receiver
 
-from servicekit.runtime.project import service_setting
+from servicekit.config.project import service_setting
 
 SETTING = "OUTBOX_DATABASES"
 # The values of `connection.vendor` on which the SQL of the outbox and the inbox works. Backends such as PostGIS inherit theirs.

@@ -11,8 +11,8 @@ import time
 
 from django.db import transaction
 
+from servicekit.config.project import service_name
 from servicekit.outbox.waking import WakeupListener, publish_wakeup
-from servicekit.runtime.project import service_name
 from servicekit.runtime.valkey_names import WORK_CHANNEL
 
 AWAKE_SECONDS, SLEEP_SECONDS = 10.0, 12.0

@@ -5,7 +5,7 @@ replica does the work, and a run may outlast the lease. So the work must be safe
 """
 
 from servicekit.outbox import idling, lease
-from servicekit.runtime.periodic import Periodic
+from servicekit.worker.periodic import Periodic
 
 
 class LeaderPeriodic(Periodic):

@@ -15,8 +15,8 @@ from typing import Any
 
 from redis import RedisError
 
+from servicekit.config.project import service_name, valkey_url
 from servicekit.outbox.waking import valkey_client
-from servicekit.runtime.project import service_name, valkey_url
 from servicekit.runtime.valkey_errors import log_unless_outage
 from servicekit.runtime.valkey_names import LOG_CHECKS
 

@@ -20,13 +20,13 @@ from django.db import transaction
 from django.db.models import F, QuerySet
 from django.utils import timezone
 
+from servicekit.config.project import service_name, service_setting
 from servicekit.db import plain_sql
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases, repair_lease
 from servicekit.outbox.faults import AGREES, NOT_EXAMINED, SHORT_LOG, Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.outbox.records import ATTRIBUTE_PREFIX, record_of
-from servicekit.runtime.project import service_name, service_setting
 
 HEADER = "outbox"
 _HEADER_VALUE = re.compile(r"(?P<service>.+)/(?P<database>[0-9a-f]{32})/(?P<row_id>[0-9]{1,18})")

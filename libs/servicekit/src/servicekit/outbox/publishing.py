@@ -13,6 +13,8 @@ from functools import partial
 from django.conf import settings
 from django.db import transaction
 
+from servicekit.config.kafka_config import for_producer
+from servicekit.config.project import kafka_options, service_name
 from servicekit.correlation import require_id
 from servicekit.db.sqlite_lock import after_unlock
 from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, encode, encode_without_data, topic_of
@@ -26,8 +28,6 @@ from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.records import Mode
 from servicekit.outbox.transactions import UnitOfWork
 from servicekit.outbox.waking import wake_relay
-from servicekit.runtime.kafka_config import for_producer
-from servicekit.runtime.project import kafka_options, service_name
 from servicekit.telemetry import tracing
 
 log = logging.getLogger(__name__)

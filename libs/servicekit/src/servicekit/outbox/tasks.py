@@ -11,11 +11,11 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.db import transaction
 
+from servicekit.config.project import service_setting
 from servicekit.outbox import databases
 from servicekit.outbox.models import TASK_QUEUE, OutboxEvent
 from servicekit.outbox.waking import wake_relay
-from servicekit.runtime import hooks
-from servicekit.runtime.project import service_setting
+from servicekit.worker import hooks
 
 QUEUE = TASK_QUEUE
 # The size limit of a task of this message board's own services (see `is_service`).

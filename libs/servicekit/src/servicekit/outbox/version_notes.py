@@ -22,12 +22,12 @@ from typing import Any, NamedTuple
 from django.db import transaction
 from redis import RedisError
 
+from servicekit.config.project import service_name, valkey_url
 from servicekit.db.sqlite_lock import after_unlock
 from servicekit.outbox.changes import changes
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
 from servicekit.runtime import change_feed
 from servicekit.runtime.circuit_breaker import CircuitBreaker
-from servicekit.runtime.project import service_name, valkey_url
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
 from servicekit.runtime.valkey_names import VERSION_NOTES, VERSION_NOTES_COVERAGE, VERSION_NOTES_HEAD
 

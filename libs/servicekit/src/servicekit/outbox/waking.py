@@ -9,8 +9,8 @@ import time
 from redis import Redis, RedisError
 from redis.client import PubSub
 
+from servicekit.config.project import service_name, valkey_url
 from servicekit.runtime.circuit_breaker import CircuitBreaker
-from servicekit.runtime.project import service_name, valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
 from servicekit.runtime.valkey_names import RELAY_CHANNEL

@@ -11,9 +11,9 @@ from typing import Any
 
 from redis import RedisError
 
+from servicekit.config.project import valkey_url
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
 from servicekit.runtime.circuit_breaker import CircuitBreaker
-from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey_errors import is_outage
 from servicekit.runtime.valkey_names import OUTBOX_WATERMARK
 

@@ -9,7 +9,7 @@ from servicekit.app_config import ServiceConfig
 from servicekit.checks import TAG
 
 if TYPE_CHECKING:
-    from servicekit.runtime.processes import Component
+    from servicekit.worker.processes import Component
 
 
 def make_consumer() -> "Component":

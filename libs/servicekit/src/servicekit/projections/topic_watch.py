@@ -16,8 +16,8 @@ from servicekit.consuming.positions import DependencyDown, NewerShape, Partition
 from servicekit.consuming.topics import Topic, Topics
 from servicekit.projections.projecting import configured_projection, live_store
 from servicekit.projections.store import ProjectionStore
-from servicekit.runtime.periodic import Periodic
 from servicekit.runtime.valkey_names import Note
+from servicekit.worker.periodic import Periodic
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 5.0

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from confluent_kafka import KafkaException
 from tinykraft_wire.client.closing import close_consumer
 
+from servicekit.config import project
 from servicekit.consuming import log_ends
 from servicekit.consuming.positions import Positions
 from servicekit.consuming.runner import GroupConsumer
 from servicekit.projections.projecting import configured_projection, live_store
-from servicekit.runtime import project
 from servicekit.runtime.outages import is_permanent
 from servicekit.waiting import wait_until
 

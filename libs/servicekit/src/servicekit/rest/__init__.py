@@ -1,1 +1,1 @@
-"""What the REST APIs of the board's services share: authentication, serializer fields, pagination, errors and the HTTP server."""
+"""What the REST APIs of the board's services share: authentication, serializer fields, pagination and errors."""

@@ -17,8 +17,8 @@ from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.urls import is_valid_path
 from django.utils.cache import patch_vary_headers
 
+from servicekit.config import board_mode, cors_origins
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime import board_mode, cors_origins
 
 log = logging.getLogger(__name__)
 MODE_CACHED_SECONDS = 5.0

@@ -10,8 +10,8 @@ from django.core.exceptions import DisallowedHost
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseBadRequest, HttpResponseForbidden
 from django.views.debug import SafeExceptionReporterFilter
 
+from servicekit.config import debug_mode
 from servicekit.rest import problems
-from servicekit.runtime import debug_mode
 
 _LOGIN_IN_URL = re.compile(r"(?<=://)\S*@")
 _SECRET_VARIABLE = re.compile("password|secret|token|private_key|authorization|credentials", re.IGNORECASE)

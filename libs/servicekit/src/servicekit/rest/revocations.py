@@ -19,8 +19,8 @@ from functools import cache
 
 from redis import Redis, RedisError
 
+from servicekit.config.project import valkey_url
 from servicekit.runtime.environment import DEFAULT_VALKEY_URL
-from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
 from servicekit.runtime.valkey_names import REVOKED_TOKENS, REVOKED_TOKENS_SERVER

@@ -11,8 +11,8 @@ from functools import cache
 
 from redis import RedisError
 
+from servicekit.config.project import valkey_url
 from servicekit.runtime.circuit_breaker import CircuitBreaker
-from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import client_for
 from servicekit.runtime.valkey_errors import is_outage
 from servicekit.runtime.valkey_names import SERVICE_KEY

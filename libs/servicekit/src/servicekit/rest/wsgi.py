@@ -6,9 +6,10 @@ from django import db
 from django.core import signals, wsgi
 from django.core.exceptions import ImproperlyConfigured
 
+from servicekit.config import kafka_config
+from servicekit.config.project import valkey_url
 from servicekit.db.pooled import use_pools
-from servicekit.runtime import kafka_config, valkey_requirements
-from servicekit.runtime.project import valkey_url
+from servicekit.runtime import valkey_requirements
 
 if TYPE_CHECKING:
     from servicekit.rest.headers import Application

@@ -1,1 +1,1 @@
-"""What every process needs: settings, logging, health checks, and the worker that runs components in threads."""
+"""What every process needs: environment variables, logging, health checks, Valkey clients, and the handling of outages."""

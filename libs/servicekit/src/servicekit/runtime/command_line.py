@@ -92,7 +92,7 @@ def main(settings_module: str) -> None:
         return
     from django.core import management  # noqa: PLC0415 - with the new threshold
 
-    if preloading := sys.modules.get("servicekit.runtime.preloading"):  # Only a fork server imports it.
+    if preloading := sys.modules.get("servicekit.config.preloading"):  # Only a fork server imports it.
         preloading.restart_if_settings_differ()
     _import_redis_without_opentelemetry()
     if UPKEEP_COMMANDS.intersection(sys.argv[1:2]):

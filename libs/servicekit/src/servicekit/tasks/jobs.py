@@ -31,15 +31,15 @@ from redis import RedisError
 from tinykraft_celery.errors import TransportError
 from tinykraft_wire.client.failover import with_failover
 
-from servicekit.runtime import kafka_config
+from servicekit.config import kafka_config
+from servicekit.config.project import bootstrap_servers, fetch_wait_ms, kafka_options
 from servicekit.runtime.health import HealthServer, Problems, check_valkey
 from servicekit.runtime.outages import log_failure
-from servicekit.runtime.processes import Component, access_to, bound
-from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_options
 from servicekit.runtime.valkey import client_for
 from servicekit.runtime.valkey_names import SCHEDULER_LEASE
 from servicekit.tasks import queues
 from servicekit.tasks.queues import queue
+from servicekit.worker.processes import Component, access_to, bound
 
 log = logging.getLogger(__name__)
 # After this time a shutdown is forced, because a client may hang on a dead broker. An interrupted task is delivered again.

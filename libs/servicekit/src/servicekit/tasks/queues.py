@@ -16,9 +16,9 @@ from tinykraft_wire.client.offers import offers_share_groups
 from tinykraft_wire.client.rights import missing_rights
 from tinykraft_wire.client.security import PLAINTEXT
 
-from servicekit.runtime.kafka_access import to_consume, to_produce
-from servicekit.runtime.kafka_config import client_file
-from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_options
+from servicekit.config.kafka_config import client_file
+from servicekit.config.project import bootstrap_servers, fetch_wait_ms, kafka_options
+from servicekit.worker.kafka_access import to_consume, to_produce
 
 NAMESPACE = "board"  # The first part of the names of the transport's topics and share groups.
 ASK_SECONDS = 3.0  # the timeout for asking the brokers whether they offer share groups

@@ -13,11 +13,12 @@ from multiprocessing.connection import Connection
 
 from django.db import connections
 
-from servicekit.runtime import environment, hooks
+from servicekit.config.project import service_name
+from servicekit.runtime import environment
 from servicekit.runtime.health import Problems
-from servicekit.runtime.project import service_name
 from servicekit.telemetry import children, metrics, tracing
 from servicekit.telemetry.metrics import Sample, Source
+from servicekit.worker import hooks
 
 log = logging.getLogger(__name__)
 # [IPV6]:PORT, or HOST:PORT with an optional host.

@@ -4,7 +4,7 @@ import django.db.models.deletion
 from django.apps.registry import Apps
 from django.db import migrations, models
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
-from servicekit.runtime import board_mode
+from servicekit.config import board_mode
 
 FIRST = [  # The default boards: slug, Korean name, English name.
     ("free", "자유", "Free talk"),

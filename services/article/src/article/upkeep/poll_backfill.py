@@ -12,7 +12,7 @@ import threading
 
 from django.db import connections
 from servicekit.outbox import publish, unit_of_work
-from servicekit.runtime.periodic import Periodic
+from servicekit.worker.periodic import Periodic
 
 from article import audiences, events, selectors
 from article.models import Article, PollBackfill

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 from django.db.models.signals import post_migrate, post_save
 from servicekit.app_config import ServiceConfig
 
-from board_web.receivers import connect_lazily
+from board_web.base.receivers import connect_lazily
 
 if TYPE_CHECKING:
-    from servicekit.runtime.processes import Component
+    from servicekit.worker.processes import Component
 
 
 def wait_for_departures(began: datetime) -> None:

@@ -22,8 +22,8 @@ from servicekit.rest.identity import KEY_VARIABLE, Caller, sign
 from servicekit.runtime import environment
 from tinykraft_wire.macos import fsync_path, full_fsync
 
-from board_web import deployment
 from board_web.accounts.models import User
+from board_web.base import deployment
 
 PRIVATE_KEY_VARIABLE = "TOKEN_PRIVATE_KEY_FILE"
 REUSED_SECONDS, REUSED_MAX = 10, 512  # How long a signed token is reused, and how many are cached.

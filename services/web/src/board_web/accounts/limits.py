@@ -17,7 +17,7 @@ from servicekit.rest.identity import CLOCK_SKEW
 
 from board_web.accounts.models import Attempts, User
 from board_web.accounts.name_keys import fold
-from board_web.networks import network_of
+from board_web.base.networks import network_of
 
 LOG_IN_WINDOW = timedelta(minutes=5)
 PER_NAME_AND_NETWORK = 10

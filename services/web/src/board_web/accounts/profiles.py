@@ -7,9 +7,9 @@ import hashlib
 
 from servicekit.outbox.publishing import publish
 
-from board_web import own_changes
 from board_web.accounts import events, selectors, standing
 from board_web.accounts.models import Profile, User
+from board_web.base import own_changes
 
 
 def change(user: User, *, about: str, picture: bytes | None) -> None:

@@ -6,11 +6,11 @@ from servicekit.envelope import format_time
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import FieldForbidden
 
-from board_web import own_changes
 from board_web.accounts import events, former_names, past_names, selectors, services, standing
 from board_web.accounts.models import User
 from board_web.accounts.name_keys import fold, plain, skeleton
 from board_web.accounts.names import parse_name
+from board_web.base import own_changes
 
 INTERVAL = timedelta(days=30)  # The texts of the pages repeat this.
 

@@ -12,9 +12,9 @@ from django.core.exceptions import PermissionDenied
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.fields import parse_id
 
-from board_web import deployment
 from board_web.accounts import limits, second_factor, services, standing
 from board_web.accounts.models import User
+from board_web.base import deployment
 
 PATH = "/reset"  # Hard-coded, because `reverse` would make the worker import the URLconf, and with it every view.
 

@@ -20,7 +20,7 @@ from servicekit.rest import revocations
 from servicekit.rest.identity import CLOCK_SKEW
 from servicekit.runtime import change_feed
 from servicekit.runtime.outages import is_permanent, log_failure
-from servicekit.runtime.periodic import Periodic
+from servicekit.worker.periodic import Periodic
 
 from board_web.accounts.models import Revocation, User
 

@@ -16,11 +16,11 @@ from django.db.models import Q
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import BadInput, FieldConflict, NotFound
 
-from board_web import own_changes
 from board_web.accounts import events, selectors
 from board_web.accounts.models import FirstStaff, Invitation, SecondFactor, User
 from board_web.accounts.revoking import revoke_tokens
 from board_web.accounts.signals import applied, approved
+from board_web.base import own_changes
 
 __all__ = [
     "REASON_MAX",

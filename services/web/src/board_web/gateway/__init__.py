@@ -1,1 +1,1 @@
-"""The API gateway: serves the public routes of all services at the address of the pages (ADR 0159)."""
+"""The API gateway, in front of Django: it answers repeated reads from a cache, and forwards requests to the other services."""

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import django
 from django.apps import apps
-from servicekit.rest.serving.asgi import Receive, Scope, Send
+from servicekit.serving.asgi import Receive, Scope, Send
 
 if TYPE_CHECKING:
     from board_web.server.layers import Layers

@@ -7,9 +7,9 @@ must be able to read those too, so an ASGI layer around all of them sets the hea
 from http import HTTPStatus
 
 from servicekit.rest import cors
-from servicekit.rest.serving.asgi import Application, Message, Receive, Scope, Send
+from servicekit.serving.asgi import Application, Message, Receive, Scope, Send
 
-from board_web.site import mode
+from board_web.base.site import mode
 
 
 class CorsMiddleware(cors.CorsMiddleware):

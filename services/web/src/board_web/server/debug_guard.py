@@ -2,10 +2,10 @@
 
 from http import HTTPStatus
 
-from servicekit.rest.serving.asgi import Application, Receive, Scope, Send, refuse
-from servicekit.runtime import debug_mode
+from servicekit.config import debug_mode
+from servicekit.serving.asgi import Application, Receive, Scope, Send, refuse
 
-from board_web.pages.proxy_problems import PROXY_HEADERS
+from board_web.forum.pages.proxy_problems import PROXY_HEADERS
 
 REFUSAL = "This board shows debug pages, so it refuses requests through a proxy or tunnel. Start it without reloading."
 REMOTE_REFUSAL = "This board shows debug pages, so it refuses requests from other machines. Start it without reloading."

@@ -1,6 +1,6 @@
 """Assembles web's layers around Django: static files, live updates, the cache, the API gateway, uploads and the views.
 
-They are ASGI because open event streams (`board_web.live`) must not hold a thread each. The views themselves are synchronous.
+They are ASGI because open event streams (`shared.live`) must not hold a thread each. The views themselves are synchronous.
 """
 
 import shutil
@@ -10,23 +10,24 @@ from django.core.management import call_command
 from django.core.wsgi import get_wsgi_application
 from servestatic import ServeStaticASGI
 from servicekit.db.pooled import use_pools
-from servicekit.rest import headers, startup
-from servicekit.rest.serving.asgi import Application
+from servicekit.rest import headers
+from servicekit.serving import startup
+from servicekit.serving.asgi import Application
 from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
 from board_web.accounts import revoking
-from board_web.caching.follower import follower
-from board_web.caching.layer import ResponseCache
-from board_web.gateway.forwarding import Gateway
-from board_web.live.feed import Feed
-from board_web.live.pages import Pages
-from board_web.live.presence import Presence
-from board_web.live.stream import Streams
-from board_web.pictures.receiving import Uploads
-from board_web.request_threads import RequestThreads
+from board_web.base.request_threads import RequestThreads
+from board_web.forum.pictures.receiving import Uploads
+from board_web.forum.visits.recording import visits
+from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.layer import ResponseCache
+from board_web.gateway.routing.forwarding import Gateway
 from board_web.server.cors import CrossOrigin
 from board_web.server.debug_guard import RefuseProxies
-from board_web.visits.recording import visits
+from board_web.shared.live.feed import Feed
+from board_web.shared.live.pages import Pages
+from board_web.shared.live.presence import Presence
+from board_web.shared.live.stream import Streams
 
 # This many connections may be streams of post updates, and this many streams of the Kafka console's live pages.
 VIEWERS_MAX, PAGE_VIEWERS_MAX = 300, 250

@@ -9,10 +9,10 @@ from types import FrameType
 import uvicorn
 from django.conf import settings
 from django.utils.module_loading import import_string
-from servicekit.rest.serving.draining import DrainingServer
-from servicekit.rest.serving.protocol import BoundedHeadProtocol
-from servicekit.runtime import debug_mode
-from servicekit.runtime.processes import bound
+from servicekit.config import debug_mode
+from servicekit.serving.draining import DrainingServer
+from servicekit.serving.protocol import BoundedHeadProtocol
+from servicekit.worker.processes import bound
 
 from board_web.server.application import web
 

@@ -1,13 +1,14 @@
 """What each process of web starts before its first request. The setting SERVER_HOOKS lists these functions in their order."""
 
 from django.conf import settings
-from servicekit.runtime import debug_mode, hooks
+from servicekit.config import debug_mode
+from servicekit.worker import hooks
 
 from board_web.accounts import admission
-from board_web.mail import smtp
-from board_web.site.current import current
-from board_web.site.mode import is_club
-from board_web.visits.recording import visits
+from board_web.base.site.current import current
+from board_web.base.site.mode import is_club
+from board_web.forum.mail import smtp
+from board_web.forum.visits.recording import visits
 
 LOADERS = (smtp.load, admission.stored)  # They fill the caches of the mail server and of who may sign up.
 

@@ -8,7 +8,7 @@ from typing import Any
 import django.db.models.deletion
 from django.db import migrations, models
 
-from servicekit.runtime.project import inbox_group
+from servicekit.config.project import inbox_group
 
 
 def note_letter_topics(apps: Any, schema_editor: Any) -> None:

@@ -8,8 +8,8 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.utils.module_loading import autodiscover_modules
 
 from servicekit import asyncapi
+from servicekit.config.project import service_name
 from servicekit.events.declaring import DECLARED
-from servicekit.runtime.project import service_name
 
 
 class Command(BaseCommand):

@@ -14,8 +14,8 @@ from servicekit import checks, database_checks, name_checks
 from servicekit.consuming import app_check
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
-from servicekit.runtime.processes import CannotListen, make_worker, port_number
 from servicekit.telemetry.process import observed, readiness
+from servicekit.worker.processes import CannotListen, make_worker, port_number
 
 
 class Command(BaseCommand):

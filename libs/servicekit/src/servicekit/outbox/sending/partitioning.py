@@ -12,11 +12,11 @@ from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, Produc
 from django.conf import settings
 from tinykraft_wire.client.closing import closing_consumer
 
+from servicekit.config.project import bootstrap_servers, outbox_creates_topics, service_name
 from servicekit.envelope import KINDS
 from servicekit.outbox.partition_history import HISTORY_TOPIC, History, Period, partition_of
 from servicekit.outbox.refusals import NO_HISTORY, reason_of
-from servicekit.runtime.kafka_reader import is_end, reader
-from servicekit.runtime.project import bootstrap_servers, outbox_creates_topics, service_name
+from servicekit.worker.kafka_reader import is_end, reader
 
 # How long the history is cached. A period is written 60 s before it begins; the other 40 s allow for slow writes and clock skew.
 CACHE_SECONDS = 20.0

@@ -31,6 +31,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import Error
 from tinykraft_wire.client.failover import with_failover
 
+from servicekit.config import kafka_config
+from servicekit.config.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
 from servicekit.outbox import databases, lease
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.sending import client_log
@@ -43,9 +45,8 @@ from servicekit.outbox.sending.relay_positions import RelayPositions
 from servicekit.outbox.sending.relay_rows import RelayRows
 from servicekit.outbox.sending.relay_tasks import RelayTasks
 from servicekit.outbox.sending.relay_watermark import RelayWatermark
-from servicekit.runtime import crash_points, kafka_config
+from servicekit.runtime import crash_points
 from servicekit.runtime.outages import log_failure
-from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_creates_topics, service_name
 
 log = logging.getLogger(__name__)
 # How long a batch waits for its next delivery report, and how long it may still take once the worker is stopping.

@@ -8,7 +8,7 @@ from collections import deque
 from servicekit.outbox.lease import LEASE_MS
 from servicekit.outbox.sending import relay_rows
 from servicekit.outbox.waking import WakeupListener, wake_relay
-from servicekit.runtime.linger import Linger
+from servicekit.worker.linger import Linger
 
 POLL_SECONDS = 0.5
 # If writers can wake it through Valkey, a relay that has been idle for IDLE_AFTER_SECONDS polls only to renew its lease in time.

@@ -5,11 +5,11 @@ import time
 
 from django.conf import settings
 
+from servicekit.config.project import service_name
 from servicekit.outbox import databases
 from servicekit.outbox.models import TASK_QUEUE, OutboxEvent
 from servicekit.outbox.version_notes import VersionNotes
 from servicekit.outbox.watermarks import Watermarks
-from servicekit.runtime.project import service_name
 
 INTERVAL_SECONDS = 0.5  # A busy relay has many rounds in this time, and reports only one of them.
 

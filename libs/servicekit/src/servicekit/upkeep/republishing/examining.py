@@ -13,6 +13,7 @@ from itertools import islice
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 from tinykraft_wire.client.closing import close_consumer
 
+from servicekit.config.project import bootstrap_servers, service_name
 from servicekit.consuming.log_ends import TIMEOUT_SECONDS, TopicMissing, reader
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.records import headers_of
@@ -23,7 +24,6 @@ from servicekit.outbox.faults import Fault
 from servicekit.outbox.models import LogPosition, LogStanding, OutboxEvent
 from servicekit.outbox.position_table import Sent
 from servicekit.outbox.records import ATTRIBUTE_PREFIX
-from servicekit.runtime.project import bootstrap_servers, service_name
 from servicekit.upkeep.republishing.reading import Records, records
 from servicekit.upkeep.republishing.tables import Publisher
 

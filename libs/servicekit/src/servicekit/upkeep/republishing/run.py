@@ -20,6 +20,7 @@ from django.db import Error, OperationalError
 from django.db.models import Max, Model
 from tinykraft_wire.client.closing import closing_consumer
 
+from servicekit.config.project import bootstrap_servers, service_name
 from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing, log_ranges, reader
 from servicekit.consuming.positions import Partition
@@ -34,7 +35,6 @@ from servicekit.outbox.publishing import now, outbox_row, unit_of_work
 from servicekit.outbox.repair_lease import LeaseLost, RepairLease
 from servicekit.outbox.sending.relay import make_producer
 from servicekit.outbox.waking import wake_relay
-from servicekit.runtime.project import bootstrap_servers, service_name
 from servicekit.upkeep.republishing import bulk
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.reading import TIMEOUT_SECONDS, records

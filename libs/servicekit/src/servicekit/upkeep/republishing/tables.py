@@ -14,9 +14,9 @@ from typing import Any, ClassVar
 from django.db.models import Model
 from django.utils.module_loading import import_string
 
+from servicekit.config.project import service_setting
 from servicekit.envelope import KINDS, SOURCES, BadEvent
 from servicekit.outbox.publishing import NewEvent
-from servicekit.runtime.project import service_setting
 
 # This replaces the digest if the log has two different values with the same version.
 CONFLICT = ""

@@ -10,6 +10,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DatabaseError
 from django.db.models import QuerySet
 
+from servicekit.config.project import console_has_dead_letters
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.replaying import NoRecord, StillFails
 from servicekit.envelope import format_time
@@ -18,7 +19,6 @@ from servicekit.inbox.earlier_letters import import_or_warn
 from servicekit.inbox.handling import declared_groups
 from servicekit.inbox.letter_rows import open_letters
 from servicekit.inbox.models import ConsumerGroup, DeadLetter, database
-from servicekit.runtime.project import console_has_dead_letters
 
 ALL = "all"
 

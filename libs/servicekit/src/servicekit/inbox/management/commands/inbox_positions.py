@@ -8,11 +8,11 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DatabaseError
 
+from servicekit.config.project import bootstrap_servers, inbox_group
 from servicekit.consuming.positions import DependencyDown, Partition, StartRefused
 from servicekit.inbox.handling import Inbox, declared_groups, make_inbox
 from servicekit.inbox.positions import KEEP
 from servicekit.inbox.starting import LATEST, Places, StartingPositions, configured_start, parse_start
-from servicekit.runtime.project import bootstrap_servers, inbox_group
 
 
 class Command(BaseCommand):

@@ -14,12 +14,12 @@ from typing import Any
 from confluent_kafka import KafkaException
 from django.core.management.base import BaseCommand, CommandError
 
+from servicekit.config.project import service_name
 from servicekit.consuming.log_ends import TopicMissing
 from servicekit.consuming.positions import Partition
 from servicekit.envelope import format_time
 from servicekit.management.progress import ProgressLines
 from servicekit.outbox import position_table, refusals, tasks
-from servicekit.runtime.project import service_name
 from servicekit.upkeep.republishing.bulk import Consumed
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.run import RepublishFailed, Result, republish

@@ -24,8 +24,8 @@ from servicekit import checks
 from servicekit.consuming import app_check
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
-from servicekit.runtime.processes import CannotListen, make_worker, port_number
 from servicekit.telemetry.process import observed, readiness
+from servicekit.worker.processes import CannotListen, make_worker, port_number
 
 log = logging.getLogger(__name__)
 # SQLite keeps up to 2,000 kB of pages for each connection, and each thread has one. The operating system caches them too.

@@ -5,7 +5,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 from redis import RedisError
 
-from servicekit.runtime.project import valkey_url
+from servicekit.config.project import valkey_url
 from servicekit.runtime.valkey import client_for
 from servicekit.runtime.valkey_requirements import examine
 

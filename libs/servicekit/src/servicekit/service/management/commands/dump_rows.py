@@ -23,10 +23,11 @@ from django.apps import apps
 from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, OperationalError, connection
 
-from servicekit.runtime import hooks, snapshot_orders
+from servicekit.runtime import snapshot_orders
 from servicekit.runtime.command_line import import_rest_framework_without_extras
 from servicekit.runtime.sqlite_snapshot import Snapshot
 from servicekit.upkeep import dumps, snapshots
+from servicekit.worker import hooks
 
 
 class Command(BaseCommand):

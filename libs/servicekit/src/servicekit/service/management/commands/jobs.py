@@ -8,8 +8,8 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from servicekit.runtime.processes import CannotListen, port_number
 from servicekit.telemetry.process import observed, readiness
+from servicekit.worker.processes import CannotListen, port_number
 
 
 class Command(BaseCommand):

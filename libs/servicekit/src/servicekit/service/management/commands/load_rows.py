@@ -13,8 +13,8 @@ from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DatabaseError, connection
 
-from servicekit.runtime import hooks
 from servicekit.upkeep import dumps
+from servicekit.worker import hooks
 
 
 class Command(BaseCommand):

@@ -10,9 +10,9 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import Error, connection
 from django.db.migrations.executor import MigrationExecutor
 
-from servicekit.runtime import kafka_config
+from servicekit.config import kafka_config
+from servicekit.config.project import bootstrap_servers
 from servicekit.runtime.health import has_database
-from servicekit.runtime.project import bootstrap_servers
 
 POLL_SECONDS = 2.0
 REQUEST_SECONDS = 5.0

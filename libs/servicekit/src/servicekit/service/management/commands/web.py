@@ -6,11 +6,11 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from servicekit.db.pooled import use_pools
-from servicekit.rest.forking import ChildFailed, serve_forked
-from servicekit.rest.server import serve_web
-from servicekit.rest.serving import process_count
-from servicekit.runtime.processes import CannotListen, port_number
+from servicekit.serving import process_count
+from servicekit.serving.forking import ChildFailed, serve_forked
+from servicekit.serving.server import serve_web
 from servicekit.telemetry.process import observed
+from servicekit.worker.processes import CannotListen, port_number
 
 
 class Command(BaseCommand):

@@ -6,7 +6,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from servicekit.rest.problems import BadInput
 
 from board_web.accounts import admission
-from board_web.deployment import absolute
+from board_web.base.deployment import absolute
 
 
 class Command(BaseCommand):

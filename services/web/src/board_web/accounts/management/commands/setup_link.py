@@ -5,7 +5,7 @@ from typing import Any
 from django.core.management.base import BaseCommand
 
 from board_web.accounts import set_up
-from board_web.deployment import absolute
+from board_web.base.deployment import absolute
 
 
 class Command(BaseCommand):

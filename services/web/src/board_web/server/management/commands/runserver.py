@@ -5,7 +5,7 @@ from typing import Any
 
 from django.core.management.commands import runserver
 from django.utils import autoreload
-from servicekit.runtime.processes import CannotListen
+from servicekit.worker.processes import CannotListen
 
 from board_web.server.process import serve
 

@@ -4,8 +4,8 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from servicekit.db.pooled import use_pools
-from servicekit.runtime.processes import CannotListen, port_number
 from servicekit.telemetry.process import observed
+from servicekit.worker.processes import CannotListen, port_number
 
 from board_web.server.process import serve
 

@@ -24,10 +24,10 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import Error, connection
 from redis import RedisError
 
-from servicekit.runtime import hooks
 from servicekit.runtime.valkey_fsync import wait_for_fsync
 from servicekit.upkeep.erasing import postgresql, sqlite
 from servicekit.upkeep.erasing.waiting import NotErased
+from servicekit.worker import hooks
 
 # The outbox's function for each step. It runs after those of the apps, because they may publish events.
 OF_OUTBOX = {"before": "servicekit.upkeep.erasing.outbox.wait_until_sent", "after": "servicekit.upkeep.erasing.outbox.forget"}

@@ -1,0 +1,1 @@
+"""What members read and write: the pages and their REST routes, pictures, notifications, mail and moderation."""

@@ -1,0 +1,75 @@
+"""Lets web's own views put their responses to guests into the cache (ADR 0203).
+
+Visitors with a session or a token get responses of their own: those have their marks and their latest writes, and web checks
+their account in its database.
+"""
+
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, TypeVar
+
+from cachetools import TTLCache
+from django.conf import settings
+from django.contrib.auth.models import AnonymousUser
+from django.http import HttpRequest, HttpResponse, HttpResponseBase
+from servicekit.rest.caching import cacheable
+from servicekit.runtime import change_feed
+from servicekit.serving.asgi import Scope, environ_of
+
+from board_web.accounts.selectors import forget_names
+from board_web.base import own_changes
+from board_web.forum.counting.reading import readers
+from board_web.gateway.caching.follower import follower
+
+VIEW_OF = "Gateway-Cache-View-Of"  # A directive with the id of the post whose view each hit counts.
+LIST_GROUPS = (change_feed.of_projection("read_view"), change_feed.of_projection("popular"), change_feed.of_publisher("article"))
+View = Callable[..., HttpResponse]
+ResponseT = TypeVar("ResponseT", bound=HttpResponseBase)
+# A reader counts once in ten minutes anyway. Skipping their repeated hits here spares the queue of views and Valkey.
+RECENT_VIEWS_MAX, RECENT_VIEW_SECONDS = 4096, 60.0
+_VIEWER_HEADERS = (b"user-agent", b"sec-fetch-dest", b"sec-purpose")  # They decide whose view it is, and whether it counts.
+_recent_views = TTLCache[int, None](RECENT_VIEWS_MAX, RECENT_VIEW_SECONDS)  # By a hash of the post and the reader.
+
+
+def is_guest(request: HttpRequest) -> bool:
+    return settings.SESSION_COOKIE_NAME not in request.COOKIES and "HTTP_AUTHORIZATION" not in request.META
+
+
+def share_with_guests(request: HttpRequest, response: ResponseT, *groups: str, view_of: int | None = None) -> ResponseT:
+    """Make a guest's response cacheable. It must depend only on the URL, the language and the display preferences.
+
+    `view_of` is the id of a post, of which each hit counts a view.
+    """
+    if not is_guest(request):
+        return response
+    if view_of is not None:
+        response[VIEW_OF] = str(view_of)
+    return cacheable(response, *groups, own_changes.GROUP, is_personal=False)
+
+
+def cached_for_guests(view: View) -> View:
+    """Decorate a view that lists posts, so that guests share its response until any post changes."""
+
+    @wraps(view)
+    def show(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
+        return share_with_guests(request, view(request, *args, **kwargs), *LIST_GROUPS)
+
+    return show
+
+
+def count_view(scope: Scope, article_id: int) -> None:
+    """Count a hit on a post's page as its view would. Call it in the event loop, which it does not block."""
+    address, _ = scope["client"] or ("", 0)
+    view = hash((article_id, address, *[header for header in scope["headers"] if header[0] in _VIEWER_HEADERS]))
+    if view in _recent_views:
+        return
+    _recent_views[view] = None
+    request = HttpRequest()
+    request.META = environ_of(scope, b"")
+    request.user = AnonymousUser()
+    readers.reads(request, article_id)
+
+
+def follow_names() -> None:
+    """Clear this process's cache of names when another process changes a person, so that no new entry has the old name."""
+    follower.watch(own_changes.GROUP, forget_names)

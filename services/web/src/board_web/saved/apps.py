@@ -1,8 +1,0 @@
-"""Django app configuration of saved posts (bookmarks)."""
-
-from servicekit.app_config import ServiceConfig
-
-
-class SavedConfig(ServiceConfig):
-    name = "board_web.saved"
-    label = "saved"

@@ -1,0 +1,172 @@
+"""A mail's label is believed, only unlabelled bytes are guessed, and every doubt is reported."""
+
+import base64
+from contextlib import suppress
+from functools import cache
+from urllib.parse import quote
+
+import pytest
+from board_web.club.importing import mail
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+# Each label with the codec that senders use under it.
+LABELS = {
+    **{f"ISO-8859-{number}": f"iso8859-{number}" for number in (2, 5, 7, 8, 13, 15)},
+    **{f"windows-{number}": f"cp{number}" for number in (874, *range(1250, 1259))},
+    **{name: name for name in ("UTF-8", "UTF-16", "UTF-7", "KOI8-R", "KOI8-U", "EUC-JP", "ISO-2022-JP", "ISO-2022-KR")},
+    "ISO-8859-1": "cp1252",
+    "ISO-8859-9": "cp1254",
+    "TIS-620": "cp874",
+    "macintosh": "mac-roman",
+    "Shift_JIS": "cp932",
+    "EUC-KR": "cp949",
+    "ks_c_5601-1987": "cp949",
+    "x-windows-949": "cp949",
+    "GB2312": "gbk",
+    "Big5": "cp950",
+}
+KOREAN = "이번 주 토요일 아침에 역 앞에서 만납니다."
+
+
+def parse(body, label="", headers=b"", charset=None, kind="text/plain"):
+    head = f"From kim  Tue Jul 10 11:29:44 2012\nContent-Type: {kind}; charset={label}\nContent-Transfer-Encoding: base64\n"
+    return mail.parse(head.encode() + headers + b"\n\n" + base64.encodebytes(body), charset)
+
+
+def encoded_word(data, label):
+    return f"=?{label}?B?{base64.b64encode(data).decode()}?=".encode()
+
+
+@cache
+def repertoire(codec):
+    characters = []
+    for character in filter(str.isprintable, map(chr, range(0x21, 0xFFFD))):
+        with suppress(UnicodeError):
+            if character.encode(codec).decode(codec) == character:
+                characters.append(character)
+    return characters
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("label", "codec"), LABELS.items())
+@settings(max_examples=30, deadline=None)
+@given(st.randoms(use_true_random=True), st.integers(1, 60))
+def test_generated_text_comes_back_unchanged(label, codec, random, length):
+    fillers = [filler.encode(codec, "ignore").decode(codec) for filler in ("", " ", " and ", "\xa0" * 24, "─" * 30)]
+    words = ["".join(random.choices(repertoire(codec), k=random.randint(1, 6))) for _ in range(length)]
+    text = random.choice(fillers).join(words)
+    data = text.encode(codec)
+    message = parse(data, label, b"Subject: " + encoded_word(data, label))
+    assert (message.text, message.subject) == (text, text)
+
+
+@pytest.mark.parametrize("text", ["Grüße{}Jörg", "Cuota del año:{}20", "Ärger über Größe{}5 €"])
+def test_no_break_spaces_are_no_evidence(text):
+    text = text.format("\xa0" * 24)
+    message = parse(text.encode("cp1252"), "ISO-8859-1")
+    assert (message.text, message.problems) == (text, [])
+
+
+@pytest.mark.parametrize(("text", "label"), [("Gruß\xa0Jo", "iso-8859-1"), ("치킨", "euc-kr"), ("联通", "gbk")])
+def test_label_is_believed_even_if_the_bytes_resemble_unicode(text, label):
+    assert parse(text.encode(label), label).text == text
+
+
+@pytest.mark.parametrize(
+    ("data", "label", "text"),
+    [
+        *((b"\x1b$B=89g$O-!El8}\x1b(B", label, "集合は①東口") for label in ("ISO-2022-JP", "us-ascii", "")),
+        (b"\x1b$B|b66\x1b(B \x1b$B2V;R\x1b(B", "ISO-2022-JP", "髙橋 花子"),
+        (b"\x1b(I12\x1b$B-j\x1b(B", "ISO-2022-JP", "ｱｲ㈱"),
+        (b"\xad\xa1\xfc\xe2\xb6\xb6", "EUC-JP", "①髙橋"),
+        (b"\x87\x40\xfb\xfc", "x-sjis", "①髙"),
+        (b"5\x80 \xd4\xaa", "gb2312", "5€ 元"),
+        (b"\xa3\xe1" + "嘅".encode("big5hkscs"), "big5", "€嘅"),
+    ],
+)
+def test_vendors_characters_are_read(data, label, text):
+    message = parse(data, label, b"Subject: " + data + b"\nFrom: " + encoded_word(data, label or "unknown") + b" <a@x.org>")
+    assert (message.text, message.subject, message.name, message.problems) == (text, text, text, [])
+
+
+@pytest.mark.parametrize(
+    ("text", "label", "bad"),
+    [
+        ("Grüße", "utf-8", b"\xff"),
+        ("Grüße", "iso-8859-1", b"\x81"),
+        ("만납니다", "euc-kr", b"\xc9\xb0"),
+        ("明日は雨", "euc-jp", b"\xa9\xb0"),
+        ("明日は雨", "shift_jis", b"\x85\x90"),
+        ("明日は雨", "iso-2022-jp", b"\x1b$B)0"),
+    ],
+)
+def test_one_bad_character_costs_only_itself(text, label, bad):
+    assert parse(text.encode(label) + bad + text.encode(label), label).text == f"{text}\ufffd{text}"
+
+
+@pytest.mark.parametrize("label", ["", "us-ascii", "utf-8", "zlib", "idna", "unknown-8bit"])
+def test_doubtful_guess_is_reported_until_the_archives_charset_settles_it(label):
+    data = "Schůzka je ve čtvrtek".encode("iso8859-2")
+    guessed = parse(data, label)
+    assert guessed.text == "Schůzka je ve čtvrtek" and "guessed" in guessed.problems[0]
+    settled = parse(data, label, charset="latin2")
+    assert (settled.text, settled.problems) == ("Schůzka je ve čtvrtek", [])
+
+
+def test_archives_charset_overrules_neither_a_label_nor_utf_8():
+    assert parse("año".encode("latin1"), "iso-8859-1", charset="latin2").text == "año"
+    assert parse("año".encode(), charset="latin2").text == "año"
+    assert "not in the charset that --charset names" in parse(KOREAN.encode("cp949"), charset="utf-8").problems[0]
+
+
+def test_mail_that_does_not_resemble_the_archives_charset_is_reported():
+    assert "looks more like cp949" in parse(KOREAN.encode("cp949"), charset="gbk").problems[0]
+
+
+@pytest.mark.parametrize(("text", "codec"), [(KOREAN, "cp949"), ("똠방각하 모임 안내", "cp949"), ("Grüße", "utf-8")])
+def test_label_that_looks_wrong_is_reported_and_can_be_overruled(text, codec):
+    believed = parse(text.encode(codec), "iso-8859-1")
+    assert believed.text == text.encode(codec).decode("cp1252") and believed.problems[0].endswith(f"--charset {codec}")
+    overruled = parse(text.encode(codec), "iso-8859-1", charset=codec)
+    assert (overruled.text, overruled.problems) == (text, [])
+
+
+@pytest.mark.parametrize("codec", ["euc-jp", "cp932", "utf-8"])
+def test_raw_subject_may_differ_from_the_text(codec):
+    assert parse(b"text", "ISO-2022-JP", "Subject: 明日は雨です。".encode(codec)).subject == "明日は雨です。"
+
+
+def test_default_label_of_an_ascii_text_says_nothing_about_raw_headers():
+    assert parse(b"hello", "iso-8859-1", "Subject: 김철수".encode("cp949")).subject == "김철수"
+    assert parse(b"hello", "iso-8859-1", "Subject: Jiří".encode("latin2"), charset="latin2").subject == "Jiří"
+
+
+def test_one_bad_character_costs_only_itself_under_a_wrong_label():
+    assert parse(KOREAN.encode() + b"\xea", "euc-kr").text == f"{KOREAN}\ufffd"
+    assert parse(b"\x1b$BL@F|)0\x1b(B", "utf-8").text == "明日\ufffd"
+
+
+def test_html_may_name_its_own_charset():
+    message = parse("<meta charset=iso-8859-2>čaj".encode("latin2"), kind="text/html")
+    assert (message.text, message.problems) == ("čaj", [])
+
+
+@pytest.mark.parametrize("label", ["UTF-16LE", "utf-7", "koi8-r"])
+def test_attachments_charset_affects_no_header(label):
+    raw = f"""From kim  Tue Jul 10 11:29:44 2012\nFrom: Bob Hill <b@x.org>\nSubject: {KOREAN}
+Content-Type: multipart/mixed; boundary=A\n\n--A\nContent-Type: text/plain; charset={label}; name=a+rota.txt\n\nab
+--A\nContent-Disposition: attachment; filename*=euc-kr''{quote("똠", encoding="cp949")}.txt\n\nab\n--A\n\ntext\n--A--"""
+    message = mail.parse(raw.encode("cp949"))
+    assert (message.name, message.subject) == ("Bob Hill", KOREAN)
+    assert [name for name, _ in message.files] == ["a+rota.txt", "똠.txt"]
+
+
+def test_ascii_headers_stay_beside_a_text_in_utf_16():
+    assert parse("Hi".encode("utf-16-le"), "utf-16le", b"Subject: Rota").subject == "Rota"
+
+
+@pytest.mark.parametrize("label", ["utf-8", "iso-8859-1"])
+def test_quoted_escape_sequence_does_not_overrule_a_label_that_fits(label):
+    text = "Jörg got this: \x1b$BL@F|$O1+$G$9!#\x1b(B"
+    assert parse(text.encode(label), label).text == text
