@@ -10,9 +10,8 @@ from typing import Any
 import pytest
 from board_lessons.drills import DRILLS
 from local_http import LocalHTTPServer
+from page_visitor import guest, join, pytest_generate_tests
 from tinykraft_cluster.values import Broker, Cluster, Partition
-
-from ..pages.conftest import guest, join, pytest_generate_tests
 
 __all__ = ["guest", "join", "pytest_generate_tests"]
 
