@@ -158,6 +158,9 @@ STORAGES = {
 MEDIA_ROOT = Path("uploads" if locations.is_url(_uploads) else _uploads).absolute()
 FILE_UPLOAD_PERMISSIONS, FILE_UPLOAD_DIRECTORY_PERMISSIONS = 0o600, 0o700
 FILE_UPLOAD_HANDLERS = ["board_web.forum.pictures.files.NamelessUploadHandler"]
+# These keep files that no text uses from being removed (`forum.pictures.holds`).
+PICTURE_OWNER_IS_HELD = "board_web.club.importing.holds.is_held"
+PICTURE_REPORTED_OWNERS = "board_web.forum.moderation.reports.owner_ids_of_picture"
 PICTURE_QUOTA_MB = environment.whole_number("BOARD_PICTURE_QUOTA_MB", 500, smallest=0, largest=1_000_000)
 
 if DEBUG:  # Templates and static files are read from their sources at each request.

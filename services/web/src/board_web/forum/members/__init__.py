@@ -1,1 +1,1 @@
-"""The member list, profiles, and the completion of mentions."""
+"""The member list, profiles, the pages for blocking a member, and the completion of mentions."""

@@ -1,1 +1,1 @@
-"""Moderation: members' reports and blocks, the pages for staff, and the public log of their decisions."""
+"""Moderation: members' reports and lists of blocked users, the pages for staff, and the public log of their decisions."""

@@ -268,3 +268,9 @@ def close_all(condition: Q) -> int:
 
 def _open() -> QuerySet[Report]:
     return Report.objects.filter(is_open=True)
+
+
+def owner_ids_of_picture(picture_id: str) -> list[int]:
+    """Return who owned this picture when a text with it was reported, beginning with the oldest report."""
+    rows = ReportedPicture.objects.filter(picture_id=picture_id).order_by("id")
+    return list(rows.values_list("owner_id", flat=True))

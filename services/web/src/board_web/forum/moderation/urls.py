@@ -4,15 +4,13 @@ from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.forum.moderation.models import Kind
-from board_web.forum.moderation.views import accounts, boards, copies, members, modlog, reading, site, staff
+from board_web.forum.moderation.views import accounts, boards, copies, modlog, reading, reporting, site, staff
 
 app_name = "moderation"
 urlpatterns = [
     path("rules", declare(Rule.OPEN, site.show_rules), name="rules"),
-    path("report/article/<id:subject_id>", declare(Rule.OWN, members.report), {"kind": Kind.ARTICLE}, name="report-article"),
-    path("report/comment/<id:subject_id>", declare(Rule.OWN, members.report), {"kind": Kind.COMMENT}, name="report-comment"),
-    path("u/<str:name>/block", declare(Rule.OWN, members.block), name="block"),
-    path("settings/blocks", declare(Rule.OWN, members.show_blocks), name="blocks"),
+    path("report/article/<id:subject_id>", declare(Rule.OWN, reporting.report), {"kind": Kind.ARTICLE}, name="report-article"),
+    path("report/comment/<id:subject_id>", declare(Rule.OWN, reporting.report), {"kind": Kind.COMMENT}, name="report-comment"),
     path("mod", declare(Rule.STAFF, staff.queue), name="queue"),
     path("mod/closed", declare(Rule.STAFF, copies.show_closed), name="closed"),
     path("mod/copy/<id:text_id>", declare(Rule.STAFF, copies.show), name="copy"),

@@ -1,7 +1,7 @@
 """Removes pictures that no text (post or comment) of their owner uses, and stray files, which have no `Picture` row.
 
 It runs hourly in the worker, and in each purge, the job that erases deleted content from all files. A report to staff keeps a
-copy of the reported text. Until that copy is erased, its pictures' files stay as evidence (`ReportedPicture`), even without a
+copy of the reported text. Until that copy is erased, its pictures' files stay as evidence (`holds`), even without a
 `Picture` row. `Picture.seen_at` is when a text last used the picture, or None for a draft. A file is stored as
 `pictures/<owner id>/<picture id>…`. A failing storage raises OSError, and a failing service Refused or Unavailable.
 
@@ -23,9 +23,7 @@ from servicekit.rest.problems import Unavailable
 from servicekit.upkeep.erasing.waiting import NotErased
 
 from board_web.accounts.models import Departure, User
-from board_web.club.importing import holds
-from board_web.forum.moderation.models import ReportedPicture
-from board_web.forum.pictures import uses
+from board_web.forum.pictures import holds, uses
 from board_web.forum.pictures.models import DIRECTORY, Picture
 from board_web.shared.clients import board
 from board_web.shared.clients.http import Refused
@@ -56,7 +54,7 @@ def _is_needed(owner_id: int, picture_id: str) -> bool:
     """Return whether a row or a report needs this picture's files in this owner's directory."""
     if Picture.objects.filter(id=picture_id, owner_id=owner_id).exists():
         return True
-    return ReportedPicture.objects.filter(picture_id=picture_id, owner_id=owner_id).exists()
+    return owner_id in holds.reported_owner_ids(picture_id)
 
 
 def remove_unused(owner: User, *, at_once: bool = False) -> None:
@@ -119,7 +117,7 @@ def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime
     for name in listed(default_storage, directory)[1]:  # Like `Storage.listdir`, `listed` returns (directories, files).
         path = f"{directory}/{name}"
         picture_id = name[:ID_LENGTH]
-        if picture_id in kept or ReportedPicture.objects.filter(owner_id=owner_id, picture_id=picture_id).exists():
+        if picture_id in kept or owner_id in holds.reported_owner_ids(picture_id):
             continue
         with suppress(FileNotFoundError):
             if before is None or (default_storage.get_modified_time(path) < before and _is_stray(path)):

@@ -8,8 +8,7 @@ from django.utils.cache import get_conditional_response, patch_cache_control, pa
 from django.views.decorators.http import require_POST, require_safe
 
 from board_web.accounts.models import User
-from board_web.forum.moderation.models import ReportedPicture
-from board_web.forum.pictures import attaching, file_names, receiving, thumbnails, uses
+from board_web.forum.pictures import attaching, file_names, holds, receiving, thumbnails, uses
 from board_web.forum.pictures.models import Picture, file_name
 from board_web.forum.pictures.refusals import NotTaken
 from board_web.shared.markup import picture_addresses
@@ -75,8 +74,8 @@ def _serve(request: HttpRequest, address: picture_addresses.Address | None, name
 
 def _owner_if_visible(address: picture_addresses.Address, reader: User | None) -> int | None:
     """Return the owner's id if the reader may see the picture, or else None. Staff see a reported one even after deletion."""
-    if reader is not None and reader.is_staff and (reported := ReportedPicture.objects.filter(picture_id=address.id).first()):
-        return reported.owner_id
+    if reader is not None and reader.is_staff and (owner_ids := holds.reported_owner_ids(address.id)):
+        return owner_ids[0]
     picture = Picture.objects.select_related("owner").filter(id=address.id).first()
     return picture.owner_id if picture is not None and picture.address == address and uses.may_see(picture, reader) else None
 

@@ -1,28 +1,21 @@
-"""Pages on which members report a post or a comment, and block or unblock another user."""
+"""The page on which a member reports a post or a comment."""
 
 from http import HTTPStatus
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
-from django.urls import reverse, reverse_lazy
 from django.utils.translation import gettext as _
-from django.views.decorators.http import require_http_methods, require_safe
+from django.views.decorators.http import require_http_methods
 
-from board_web.accounts import former_names
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
-from board_web.accounts.selectors import people_of
-from board_web.forum.moderation import blocks, reports, shown, subjects
+from board_web.forum.moderation import reports, shown, subjects
 from board_web.forum.moderation.forms import ReportForm
 from board_web.forum.moderation.models import Kind
-from board_web.forum.notifications.blocks import changing
 from board_web.shared.clients.http import Refused
 from board_web.shared.ui import people
-from board_web.shared.ui.errors import nobody
 from board_web.shared.ui.responses import form_page, see_other
 from board_web.shared.ui.signed_in import signed_in
-
-BLOCKS = reverse_lazy("moderation:blocks")
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -63,36 +56,3 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
     if reports.has_reported(user, kind, subject_id, None if "sent" in request.GET else subject):
         return render(request, "moderation/reported.html", context)
     return form_page(request, "moderation/report.html", form, **context)
-
-
-@require_http_methods(["GET", "HEAD", "POST"])
-@signed_in
-def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
-    """Block a user, or unblock them with `blocked=0`. A GET, as after logging in, redirects to the page with the button."""
-    person = former_names.owner_of(name)
-    if person is None:
-        return nobody(request)  # The 404 page for an unknown user.
-    if request.method == "POST" and request.POST.get("blocked") == "0":
-        with changing(user):  # A transaction, after which the new list is sent to the notification service.
-            blocks.unblock(user, person)
-    elif request.method == "POST" and blocks.blockable_by(user).contains(person):
-        try:
-            with changing(user):
-                blocks.block(user, person)
-        except blocks.TooManyBlocks:
-            return _list(request, user, HTTPStatus.CONFLICT)
-    return see_other(BLOCKS if request.POST.get("next") == str(BLOCKS) else reverse("pages:person", args=[person.name]))
-
-
-@require_safe
-@signed_in
-def show_blocks(request: HttpRequest, user: User) -> HttpResponse:
-    return _list(request, user, HTTPStatus.OK)
-
-
-def _list(request: HttpRequest, user: User, status: HTTPStatus) -> HttpResponse:
-    blocked_people = blocks.people_blocked_by(user)
-    # One query fills the cache for all avatars.
-    people_of(person.id for person in blocked_people)
-    context = {"people": blocked_people, "is_full": len(blocked_people) >= blocks.BLOCKS_MAX, "most": blocks.BLOCKS_MAX}
-    return render(request, "moderation/blocks.html", context, status=status)
