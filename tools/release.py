@@ -143,7 +143,7 @@ def commit_files(texts: Texts, written: list[str], message: str) -> None:
 
 def write_fixture(data_format: str) -> None:
     print(f"writing the fixture of data format {data_format}; this runs a board, and PostgreSQL", flush=True)
-    run_promises("write_data", ROOT, data_format)
+    run_promises("write_data", data_format)
 
 
 def create_tag(version: str, notes: str, commit: str) -> None:

@@ -1,9 +1,8 @@
 """Lets a release write the fixture of its data format, for `test_data`. A committed fixture is never written again.
 
-`./board release` runs this for a new format. For another commit, or for a second fixture of a format:
+`./board release` runs this for a new format. For a second fixture of a format, run it in a checkout of that format's commit:
 
-    git worktree add ../release COMMIT && ../release/board status    # installs that release, and finds no board
-    PYTHONPATH=tests:tests/support .venv/bin/python -m promises.write_data ../release FORMAT
+    PYTHONPATH=tests:tests/support .venv/bin/python -m promises.write_data FORMAT
 
 `testdata/format-N.tar.xz` has the release's data directory, and dumps of the same story told to its services on PostgreSQL.
 `testdata/format-N.json` has what the release answered. The keys and the password in them protect nothing else.
@@ -45,6 +44,7 @@ from running_board import NO_LIMITS, EmbeddedBoard, RunningBoard
 from waiting import TIMEOUT_SECONDS
 
 ROOT = Path(__file__).resolve().parents[2]
+PYTHON = Path(sys.executable)
 ACCOUNT = {"name": "minji", "password": "outbox before broker"}
 # Run by the release: its token and its session must outlive the fixture.
 OUTLIVE = """
@@ -73,23 +73,22 @@ def sign_up(board: RunningBoard, services: Services) -> Json:
 
 def tell_story(board: RunningBoard, services: Services) -> Json:
     """Two posts, one of them on a board of its own, a deleted one, an edit, a like and a thread; their ids."""
-    account = sign_up(board, services) if "web" in services.databases else None
-    # Format 1 has no accounts, and no list of boards: a request names any writer and any board.
-    writer_id = account["id"] if account else "7"
+    account = sign_up(board, services)
+    writer_id = account["id"]
 
     def send(service: str, method: str, path: str, **body: Any) -> Any:
-        headers = {"Authorization": f"Bearer {account['token']}"} if account else {}
-        answer = board.ask(service, method, path, body if account else body | {"writer_id": writer_id}, headers=headers)
+        headers = {"Authorization": f"Bearer {account['token']}"}
+        answer = board.ask(service, method, path, body, headers=headers)
         assert answer.ok, answer.text
         return answer.json().get("id") if answer.content else None
 
-    other_board = send("article", "POST", "boards", slug="board-7", name_ko="일곱", name_en="Seven") if account else "7"
+    other_board = send("article", "POST", "boards", slug="board-7", name_ko="일곱", name_en="Seven")
     post = send("article", "POST", "articles", board_id="1", title="처음 제목", content="첫 줄\n둘째 줄")
     other = send("article", "POST", "articles", board_id=other_board, title="Another board 🙂", content="long " * 100)
     deleted = send("article", "POST", "articles", board_id="1", title="지울 글", content="")
     send("article", "PATCH", f"articles/{post}", title="옛날 글")
     send("article", "DELETE", f"articles/{deleted}")
-    send("article", "PUT", f"articles/{post}/likes/{'me' if account else writer_id}")
+    send("article", "PUT", f"articles/{post}/likes/me")
     first = send("comment", "POST", "comments", article_id=post, content="첫 댓글")
     send("comment", "POST", "comments", article_id=post, parent_id=first, content="답글")
     send("comment", "DELETE", f"comments/{send('comment', 'POST', 'comments', article_id=other, content='gone')}")
@@ -106,104 +105,42 @@ def answers(board: RunningBoard, story: Json) -> Json:
 
 
 def tell_club_story(board: RunningBoard, services: Services) -> Json:
-    """The parts of the story that need workers, as far as the release has their features."""
-    if not (services.checkout / "libs/rules/src/board_rules/reading").exists():
-        return {"club": club.tell_story(board, services) | {"has_mail": has_mail_task(services)}}
+    """The parts of the story that need workers."""
     private = private_club.tell_story(board, services)
-    return {"club": club.tell_story(board, services), "private": private_club.record(board, private)}
+    story = {"club": club.tell_story(board, services), "private": private_club.record(board, private)}
+    tokens = story["club"]["tokens"]
+    story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
+    story["moved_in"] = moved_in.tell_story(board, services, tokens)
+    story["kept"] = kept_records.tell_story(board, services, tokens)
+    story["corrected"] = corrected.tell_story(board, services, tokens)
+    story["app_user"] = app_user.tell_story(board, services)
+    story["handed_over"] = handed_over.tell_story(board, services, tokens[0])
+    story["emptied"] = emptied.tell_story(board, services, tokens[0])
+    return story
 
 
-def has_mail_task(services: Services) -> bool:
-    """Before format 7, a password mail was sent during the request, so none could wait."""
-    return (services.checkout / "services/web/src/board_web/tasks.py").exists()
+def keep_mail_waiting(services: Services) -> None:
+    services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
+    services.manage("web", "shell", "--no-imports", "--command", private_club.KEEP_DIGEST_WAITING)
 
 
-def has_site_settings(services: Services) -> bool:
-    """The staff area, where the site's look and its mail server are set, came with format 13."""
-    return (services.checkout / "services/web/src/board_web/club/staff").exists()
-
-
-def has_polls(services: Services) -> bool:
-    """Polls came with format 14, like everything else in `moved_in`."""
-    return (services.checkout / "services/article/src/article/polls.py").exists()
-
-
-def has_export(services: Services) -> bool:
-    """The export came with format 15, like everything in `kept_records`."""
-    return (services.checkout / "cli/src/board_cli/commands/export.py").exists()
-
-
-def has_renaming(services: Services) -> bool:
-    """Changes of names came with format 16, like everything in `corrected`."""
-    return (services.checkout / "services/web/src/board_web/accounts/renaming.py").exists()
-
-
-def has_refresh_tokens(services: Services) -> bool:
-    """Refresh tokens came with format 17, like everything in `app_user`."""
-    return (services.checkout / "services/web/src/board_web/accounts/migrations/0015_refresh_tokens.py").exists()
-
-
-def has_hand_overs(services: Services) -> bool:
-    """Notification's hand-overs came with format 18, like everything in `handed_over`."""
-    return (services.checkout / "services/notification/src/notification/migrations/0007_hand_overs.py").exists()
-
-
-def has_bare_records(services: Services) -> bool:
-    """Headers, bare payloads and tombstones in the outbox came with format 20."""
-    return (services.checkout / "libs/servicekit/src/servicekit/outbox/records.py").exists()
-
-
-def has_emptied_flag(services: Services) -> bool:
-    """`is_emptied` and `viewer_count` came with format 21."""
-    return (services.checkout / "services/article/src/article/migrations/0016_article_is_emptied.py").exists()
-
-
-def python_of(checkout: Path) -> Path:
-    """The present checkout's environment may be `.venv-board`, or the one that BOARD_VENV names, and this program runs in it."""
-    return Path(sys.executable) if checkout == ROOT else checkout / ".venv/bin/python"
-
-
-def keep_mail_waiting(services: Services, story: Json) -> None:
-    if has_mail_task(services):
-        services.manage("web", "shell", "--no-imports", "--command", club.KEEP_MAIL_WAITING)
-    if "private" in story:
-        services.manage("web", "shell", "--no-imports", "--command", private_club.KEEP_DIGEST_WAITING)
-
-
-def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
-    """Run the release's `./board up` on `data`, and use it."""
-    python, board = python_of(checkout), EmbeddedBoard(data)
-    package = "board_cli" if (checkout / "cli/src/board_cli").exists() else "demo"
+def write_board(data: Path) -> Json:
+    """Run `./board up` on `data`, and use it."""
+    board = EmbeddedBoard(data)
 
     def run(command: str, *arguments: str) -> None:
-        words = [python, "-m", package, command, "--data", data, *arguments]
+        words = [PYTHON, "-m", "board_cli", command, "--data", data, *arguments]
         environment = {"PATH": os.environ["PATH"], "BOARD_BACKUPS": "off", **MailServer().environment, **NO_LIMITS}
         subprocess.run(words, cwd=data, env=environment, check=True)
 
     try:
         run("up", "--detach", "--port-base", str(board.layout.port_base))
-        services = Services.in_directory(checkout, python, data)
+        services = Services.in_directory(ROOT, PYTHON, data)
         story = tell_story(board, services)
-        if "search" in names:
-            story |= tell_club_story(board, services)
-        if has_site_settings(services):
-            with tempfile.TemporaryDirectory() as elsewhere:
-                run("backup", f"{elsewhere}/board.zip")  # It leaves a note in the data directory.
-            story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
-        if has_polls(services):
-            story["moved_in"] = moved_in.tell_story(board, services, story["club"]["tokens"])
-        if has_export(services):
-            story["kept"] = kept_records.tell_story(board, services, story["club"]["tokens"])
-        if has_renaming(services):
-            story["corrected"] = corrected.tell_story(board, services, story["club"]["tokens"])
-        if has_refresh_tokens(services):
-            story["app_user"] = app_user.tell_story(board, services)
-        if has_hand_overs(services):
-            story["handed_over"] = handed_over.tell_story(board, services, story["club"]["tokens"][0])
-        if has_emptied_flag(services):
-            story["emptied"] = emptied.tell_story(board, services, story["club"]["tokens"][0])
-        if has_mail_task(services):
-            club.leave_a_delayed_task(board, services)
+        with tempfile.TemporaryDirectory() as elsewhere:
+            run("backup", f"{elsewhere}/board.zip")  # It leaves a note in the data directory.
+        story |= tell_club_story(board, services)
+        club.leave_a_delayed_task(board, services)
         run("load", "--seconds", "2", "--rate", "20", "--seed", "1")
         run("verify")
         with Redis("127.0.0.1", board.layout.port_numbers.valkey_port, socket_timeout=TIMEOUT_SECONDS) as valkey:
@@ -216,43 +153,25 @@ def write_board(checkout: Path, data: Path, names: list[str]) -> Json:
         story |= {"answers": answers(board, story)} | log
     finally:
         run("down")
-    keep_mail_waiting(services, story)
-    if has_bare_records(services):
-        story["outbox_rows"] = outbox_rows.tell_story(services)
+    keep_mail_waiting(services)
+    story["outbox_rows"] = outbox_rows.tell_story(services)
     return story
 
 
-def write_dumps(checkout: Path, data: Path, names: list[str]) -> Json:
-    """Run the release's services on PostgreSQL, with the keys in `data`, and dump their databases there."""
+def write_dumps(data: Path) -> Json:
+    """Run the services on PostgreSQL, with the keys in `data`, and dump their databases there."""
+    names = list(stored.DATABASES)
     with postgresql("board") as url, tempfile.TemporaryDirectory() as directory, valkey_server(Path(directory)) as valkey:
         databases = stored.create_databases(url, names)
         environment = MailServer().environment | NO_LIMITS | {"VALKEY_URL": valkey.url, "READING_CHECKS": "strict"}
-        services = Services(checkout, python_of(checkout), databases, data / "keys", environment)
+        services = Services(ROOT, PYTHON, databases, data / "keys", environment)
         with services.serving() as board:
-            story = {}
-            if "search" in names:
-                with services.working(board, names, {}):
-                    story |= tell_club_story(board, services)
-                    if has_site_settings(services):
-                        story["site"] = site_settings.tell_story(board, services, story["club"]["picture"])
-                    if has_polls(services):
-                        story["moved_in"] = moved_in.tell_story(board, services, story["club"]["tokens"])
-                    if has_export(services):
-                        story["kept"] = kept_records.tell_story(board, services, story["club"]["tokens"])
-                    if has_renaming(services):
-                        story["corrected"] = corrected.tell_story(board, services, story["club"]["tokens"])
-                    if has_refresh_tokens(services):
-                        story["app_user"] = app_user.tell_story(board, services)
-                    if has_hand_overs(services):
-                        story["handed_over"] = handed_over.tell_story(board, services, story["club"]["tokens"][0])
-                    if has_emptied_flag(services):
-                        story["emptied"] = emptied.tell_story(board, services, story["club"]["tokens"][0])
-                    club.wait_for_empty_outboxes(board)
-            if has_mail_task(services):
-                club.ask_for_a_mail(board)
-            keep_mail_waiting(services, story)
-            if has_bare_records(services):
-                story["outbox_rows"] = outbox_rows.tell_story(services)
+            with services.working(board, names, {}):
+                story = tell_club_story(board, services)
+                club.wait_for_empty_outboxes(board)
+            club.ask_for_a_mail(board)
+            keep_mail_waiting(services)
+            story["outbox_rows"] = outbox_rows.tell_story(services)
             story |= tell_story(board, services)
             story["answers"] = answers(board, story)
         for name, database in services.databases.items():
@@ -268,14 +187,12 @@ def portable(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("checkout", type=Path, help="of the release, with its .venv")
     parser.add_argument("format", help="the number of its format in docs/upgrading.md; with a suffix for a second fixture")
     arguments = parser.parse_args()
-    checkout, name = arguments.checkout.resolve(), f"format-{arguments.format}"
-    names = [one for one in stored.DATABASES if (checkout / "services" / one).exists()]
+    name = f"format-{arguments.format}"
     with tempfile.TemporaryDirectory() as directory:
         data = Path(directory)
-        found = {"board": write_board(checkout, data, names), "postgresql": write_dumps(checkout, data, names)}
+        found = {"board": write_board(data), "postgresql": write_dumps(data)}
         with tarfile.open(stored.TESTDATA / f"{name}.tar.xz", "x:xz") as archive:
             archive.add(data, ".", filter=portable)
     (stored.TESTDATA / f"{name}.json").write_text(json.dumps(found, ensure_ascii=False, indent=1) + "\n", encoding="utf-8")

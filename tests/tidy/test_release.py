@@ -34,7 +34,7 @@ FILES = {
     "libs/events/tests/released/0.8.0.json": '{"created": 1}',
     "tests/promises/public_api.py": "print('the new API')\n",
     "tests/promises/write_data.py": (
-        "import sys\nfor end in ('json', 'tar.xz'): open(f'tests/promises/testdata/format-{sys.argv[2]}.{end}', 'x').close()\n"
+        "import sys\nfor end in ('json', 'tar.xz'): open(f'tests/promises/testdata/format-{sys.argv[1]}.{end}', 'x').close()\n"
     ),
     "tests/promises/testdata/openapi.json": "the old API",
     "tests/promises/testdata/format-2.json": "{}",
