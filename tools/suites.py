@@ -82,7 +82,7 @@ SIMULATION_IN_REAL_TIME = ("test_replay.py", "test_simulate.py", "test_sums.py",
 DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 
 # About half of web's tests. In one process, they would still run on one core when all other quick suites have ended.
-WEB_PAGES = ("tests/console", "tests/pages")
+WEB_PAGES = ("tests/kafka/console", "tests/forum/pages")
 
 # These tests start no container, so they need not run alone like the rest of their directory.
 COMPOSE_FILES = ("test_file.py", "test_reload_script.py", "test_versions.py")
