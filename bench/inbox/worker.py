@@ -28,7 +28,8 @@ class Project:
 
     def __init__(self, broker: Broker, directory: Path) -> None:
         self._broker, self._directory = broker, directory
-        command = [*MANAGE, "migrate", "--run-syncdb", "--verbosity=0"]
+        # The checks import the consumers, which need the topic that only a worker is given.
+        command = [*MANAGE, "migrate", "--run-syncdb", "--skip-checks", "--verbosity=0"]
         subprocess.run(command, cwd=directory, env=self._environment(), check=True, timeout=TIMEOUT_SECONDS)
 
     def catch_up(self, topic: str, events: int, *, in_batches: bool) -> float:
