@@ -151,7 +151,6 @@ nav:
       - Add a consumer: docs/add-a-consumer.md
       - Contribute: CONTRIBUTING.md
       - The test suites: tests/README.md
-      - Mutation testing: docs/mutation-testing.md
       - Releases: docs/releasing.md
       - The services:
           - Conventions: services/README.md

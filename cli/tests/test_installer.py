@@ -71,7 +71,7 @@ def test_pip_installs_the_same_pins_where_uv_cannot(
             steps.append("fetch uv")
         else:
             assert command[command.index("-c") + 1] in (install.CONSTRAINTS, install.CONSTRAINTS.as_uri())
-            assert {"django", "mutmut", "mypy", "pytest"} <= set(command)  # The group includes two others.
+            assert {"django", "pre-commit", "mypy", "pytest"} <= set(command)  # The group includes two others.
             steps.append(command[command.index("-m") + 1])
         return steps[-1] != failing
 
@@ -79,7 +79,7 @@ def test_pip_installs_the_same_pins_where_uv_cannot(
     monkeypatch.setattr(install, "installed_version", lambda name: "0.1")
     monkeypatch.setattr(install, "pip_settings", lambda: settings)
     monkeypatch.setattr(install, "forget_unfinished_packages", lambda: None)
-    assert install.main(["django", "--group=mutants"]) == (1 if failing == "pip" else 0)
+    assert install.main(["django", "--group=dev"]) == (1 if failing == "pip" else 0)
     assert steps == expected
     assert capsys.readouterr().out.partition("because ")[2].strip() == reason
 

@@ -23,7 +23,7 @@ pytestmark = [needs_clone, pytest.mark.ci, pytest.mark.timeout(600)]
 TIMEOUT_SECONDS = 120
 PAGES = ("README*.md", "docs/*.md", "docs/api/*.md", "docs/learn/*.md", "libs/*/README.md", "examples/*.*", "cli/*/**/*.tpl")
 # These describe earlier releases, or the work on the project itself.
-NOT_FOR_USERS = ("docs/upgrading*", "docs/releasing.md", "docs/mutation-testing.md", "docs/benchmarks.md", "libs/lessons/*")
+NOT_FOR_USERS = ("docs/upgrading*", "docs/releasing.md", "docs/benchmarks.md", "libs/lessons/*")
 # The tables of commands leave out the name of the program. Each is given by its page, and the end of its header row.
 TABLES = {"board": ("docs/commands.md", "| |"), "tinykraft": ("docs/broker.md", "| run `tinykraft` with |")}
 # These hand their arguments to another program.

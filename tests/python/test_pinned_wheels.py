@@ -3,6 +3,7 @@
 uv is asked, because pip evaluates markers only for the machine on which it runs, and downloads every wheel.
 """
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -10,9 +11,6 @@ from wheels import ROOT, install_into, run
 
 OLDEST_MACOS = "13.0"
 MACHINES = ("aarch64-apple-darwin", "x86_64-apple-darwin", "aarch64-manylinux_2_28", "x86_64-manylinux_2_28")
-
-# No libcst that mutmut accepts has a wheel for Intel Macs, and tools/mutants.py does not work with an older mutmut.
-COMPILED = {"x86_64-apple-darwin": ("libcst==", "mutmut==")}
 
 
 @pytest.fixture(scope="module")
@@ -23,8 +21,7 @@ def uv(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14", "3.15"])
 @pytest.mark.parametrize("machine", MACHINES)
 def test_the_pins_have_wheels_and_fit_each_other(uv: Path, tmp_path: Path, machine: str, python: str) -> None:
-    lines = (ROOT / "constraints.txt").read_text("utf-8").splitlines(keepends=True)
-    (pins := tmp_path / "pins.txt").write_text("".join(line for line in lines if not line.startswith(COMPILED.get(machine, ()))))
+    pins = shutil.copy(ROOT / "constraints.txt", tmp_path / "pins.txt")
     target = f"--python-platform={machine}", f"--python-version={python}", "--only-binary=:all:"
     arguments = "--quiet", "--no-python-downloads", "--cache-dir=cache", pins
     done = run(uv.parent, uv, "pip", "compile", *arguments, *target, MACOSX_DEPLOYMENT_TARGET=OLDEST_MACOS)
