@@ -17,11 +17,9 @@ guard_against_crash_at_exit()
 
 COMMANDS = {
     "all": "bench.whole_run",
-    "first-minute": "bench.board.first_minute",
-    "slow-disk": "bench.board.shared_fsyncs",
     "inbox": "bench.inbox.gaps",
-    **{name: f"bench.board.{name}" for name in ("pages", "work", "size", "console", "gateway", "api", "pipeline")},
-    **{name: f"bench.broker.{name}" for name in ("fsync", "tasks", "since", "image")},
+    **{name: f"bench.board.{name}" for name in ("pages", "size", "console", "api", "pipeline")},
+    **{name: f"bench.broker.{name}" for name in ("fsync", "tasks")},
 }
 
 

@@ -13,24 +13,23 @@ from functools import partial
 from board_cli.terminal import Terminal
 from soak_results import GitError, commits_since, version_of
 
-from bench.board import api, console, first_minute, pages, pipeline, size, small_server, standalone, upkeep, work, work_commands
-from bench.broker import comparison, fsync, image, tasks
+from bench.board import api, console, pages, pipeline, size, small_server
+from bench.broker import comparison, fsync, tasks
 from bench.inbox import gaps
 from bench.report import board_table, document, fsync_table, published, table
 from bench.report.raw_results import RawResults, Result
 from bench.report.table import OURS, Figures, Outcome, Outcomes, Results, Row
 
 DIRECTORY = document.ROOT / "dist" / "bench"
-SETUPS = {"one": (1, []), "three": (3, ["--brokers", "3"]), "hosts": (table.HOSTS, ["--hosts", "--megabytes", "200"])}
-# The options of the published results, where they differ from a command's defaults. No row needs the starts of `pages`.
+# The options of the published results, where they differ from a command's defaults.
 # On slow cores, the JIT compilers of three Kafka brokers need more than the default five minutes.
-OPTIONS = {comparison: "--rounds 3 --seconds 4 --jit-seconds 900", fsync: "--jit-seconds 60", pages: "--starts 0"}
+OPTIONS = {comparison: "--rounds 3 --seconds 4 --jit-seconds 900", fsync: "--jit-seconds 60"}
 # The options of `--trial`, for each command that has sizes.
 TRIAL = {
     comparison: "--rounds 1 --kills 1 --megabytes 20 --seconds 2 --warm-up 250 --jit-seconds 0",
     fsync: "--rounds 1 --megabytes 20 --seconds 0.2 --warm-up 20 --jit-seconds 0",
-    pages: "--rounds 1 --starts 1 --posts 100 200",
-    console: "--rounds 1 --seconds 1 --kills 1",
+    pages: "--rounds 1",
+    console: "--seconds 1",
     api: "--rounds 1 --seconds 1 --posts 100",
     pipeline: "--rounds 1 --writes 60",
     gaps: "--rounds 1 --events 120",
@@ -53,35 +52,30 @@ class Table:
 
     @property
     def published_parts(self) -> Sequence[str]:
-        return published.PARTS.get(self.title, ())
+        return published.PARTS[self.title]
 
 
 def tables(*, is_trial: bool = False) -> dict[str, Table]:
-    """Return the tables by their names for `--only`, in the order of a run. The three that take longest come last."""
+    """Return the tables by their names for `--only`, in the order of a run."""
     chosen = TRIAL if is_trial else OPTIONS
     words = {module: chosen.get(module, "").split() for module in TRIAL}
     of_pages, of_console, of_size, of_tasks = (module.arguments(words[module]) for module in (pages, console, size, tasks))
     found = {"fsync": _of_fsync(fsync.arguments(words[fsync]))}
-    for name, (setup, flags) in SETUPS.items():
-        options = comparison.arguments([*flags, *words[comparison]])
-        measure, rows = partial(comparison.measure, options, with_baselines=False), partial(table.rows, setup=setup)
-        parts, settings = comparison.default_names(setup), comparison.settings(options)
-        found[name] = Table(comparison.TITLES[setup], parts, measure, table.HEADER, rows, settings)
+    for name, brokers in (("one", 1), ("three", 3)):
+        options = comparison.arguments(["--brokers", str(brokers), *words[comparison]])
+        measure, rows = partial(comparison.measure, options), partial(table.rows, setup=brokers)
+        parts, settings = comparison.default_names(brokers), comparison.settings(options)
+        found[name] = Table(comparison.TITLES[brokers], parts, measure, table.HEADER, rows, settings)
     page_rows = partial(board_table.rows_of_parts, bounds=pages.all_bounds())
-    first_rows = partial(board_table.rows_of_parts, bounds=first_minute.BOUNDS)
-    work_rounds = 1 if is_trial else work.ROUNDS
+    seconds = of_console.seconds
     return found | {
         "pages": Table(pages.TITLE, pages.step_names(), partial(pages.measure, of_pages), board_table.HEADER, page_rows),
         "api": _of_board(api.TITLE, partial(api.measure, api.arguments(words[api])), api.BOUNDS),
-        "pipeline": _of_pipeline(words[pipeline]),
+        "pipeline": _of_board(pipeline.TITLE, partial(pipeline.measure, pipeline.arguments(words[pipeline])), {}),
         "inbox": _of_board(gaps.TITLE, partial(gaps.measure, gaps.arguments(words[gaps])), gaps.BOUNDS),
         "small-server": _of_board(small_server.TITLE, lambda: [small_server.measure(of_pages.memory_limit)], small_server.BOUNDS),
-        "console": _of_console(of_console),
+        "console": _of_board(console.TITLE, lambda: [console.measure(seconds)], console.BOUNDS, f"{seconds} seconds"),
         "tasks": Table(tasks.TITLE, ["all"], lambda _: iter(tasks.measure(of_tasks).items()), tasks.HEADER, tasks.rows),
-        "image": _of_board(image.TITLE, image.measure, image.BOUNDS),
-        "first-minute": Table(first_minute.TITLE, [*first_minute.PARTS], first_minute.measure, board_table.HEADER, first_rows),
-        "work": _of_board(work.TITLE, lambda: work.measure(work_rounds) + work_commands.measure(of_pages.posts[1]), work.BOUNDS),
-        "upkeep": _of_board(upkeep.TITLE, lambda: [upkeep.measure(of_pages.posts)], upkeep.BOUNDS),
         "size": _of_board(size.TITLE, lambda: [size.measure_new_board(of_size)], size.BOUNDS),
     }
 
@@ -91,27 +85,13 @@ def _of_fsync(options: argparse.Namespace) -> Table:
     return Table(fsync_table.TITLE, [*fsync_table.SETUPS], measure, fsync_table.HEADER, fsync_table.rows, settings)
 
 
-def _of_pipeline(words: list[str]) -> Table:
-    parts = {name: partial(pipeline.measure, pipeline.arguments([*words, "--only", name])) for name in pipeline.DATABASES}
-    return _of_parts(pipeline.TITLE, parts, pipeline.BOUNDS)
+def _of_board(title: str, measure: Measure, bounds: Mapping[str, float], settings: str = "") -> Table:
+    """Return a table whose only part is `all`."""
 
+    def measure_all(_: Sequence[str]) -> Iterator[tuple[str, Outcomes]]:
+        yield "all", {OURS: Outcome(measure())}
 
-def _of_console(options: argparse.Namespace) -> Table:
-    seconds = options.rounds * options.seconds
-    parts = {"all": partial(console.measure, options), "standalone": lambda: [standalone.measure(seconds)]}
-    return _of_parts(console.TITLE, parts, console.BOUNDS, f"{seconds} seconds")
-
-
-def _of_board(title: str, measure: Measure, bounds: Mapping[str, float]) -> Table:
-    return _of_parts(title, {"all": measure}, bounds)
-
-
-def _of_parts(title: str, parts: Mapping[str, Measure], bounds: Mapping[str, float], settings: str = "") -> Table:
-    def measure(names: Sequence[str]) -> Iterator[tuple[str, Outcomes]]:
-        for name in names:
-            yield name, {OURS: Outcome(parts[name]())}
-
-    return Table(title, [*parts], measure, board_table.HEADER, partial(board_table.rows_of_parts, bounds=bounds), settings)
+    return Table(title, ["all"], measure_all, board_table.HEADER, partial(board_table.rows_of_parts, bounds=bounds), settings)
 
 
 def run_table(name: str, listed: Table, parts: Sequence[str], raw: RawResults) -> None:
@@ -149,13 +129,13 @@ def write(listed: Mapping[str, Table], latest: Mapping[str, Result], manual: doc
 
 
 def _due_parts(name: str, listed: Table, options: argparse.Namespace, done: Container[str]) -> list[str]:
-    """Return the parts of a table to measure. In `--only`, the table's name means its published parts, or all if it has none."""
+    """Return the parts of a table to measure. In `--only`, the table's name means its published parts."""
     if name in options.skip:
         return []
     if options.only:
         wanted = {part for part in listed.parts if f"{name}/{part}" in options.only}
         if name in options.only:
-            wanted.update(listed.published_parts or listed.parts)
+            wanted.update(listed.published_parts)
     else:
         wanted = {part for part in listed.published_parts if f"{name}/{part}" not in done}
     return [part for part in listed.parts if part in wanted and f"{name}/{part}" not in options.skip]

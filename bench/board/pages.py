@@ -6,14 +6,13 @@ is the proportional set size, in which shared pages count once in the sum.
 
 Each file `pages_NAME.py` in this package is a part that adds rows, and `--only NAME` runs it alone. A part defines `BOUNDS` and
 one or both of `measure(board, rounds)`, which gets the seeded board, and `measure_alone(rounds)`, which runs after that board has
-stopped. Both return a list of dictionaries of named results.
+stopped. Both return a list of dictionaries of named results. Together, all `measure` functions are the use after which
+`pages_whole.py` measures the board's memory, so removing one changes that figure.
 """
 
 import argparse
 import importlib
 import statistics
-import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
@@ -29,7 +28,7 @@ from redis import Redis
 from rich.console import Console
 from running_board import EmbeddedBoard, embedded_board
 
-from bench.board import small_server, upkeep
+from bench.board import small_server
 from bench.board.live_likes import likes_seen
 from bench.harness.usage import cpu_seconds, process_tree, proportional_mb
 from bench.report import board_table, document
@@ -38,20 +37,9 @@ from bench.report.table import FAILED, OURS, Figures, Outcome, Outcomes, succeed
 TITLE = "Pages"
 # The name of the step that measures everything on the seeded board.
 SEEDED = "seeded"
-ROUNDS, REQUESTS, STARTS = 5, 100, 3
+ROUNDS, REQUESTS = 5, 100
 TIMEOUT_SECONDS = 60.0
 POPULAR_MEMORY = "memory of popular in Valkey, bytes a post"
-# Runs `./board up` without the services in the first argument. Its usual announcement needs the address of web.
-UP_WITHOUT = """
-import sys
-from board_cli.__main__ import main
-from board_cli.services import SERVICES
-for name in sys.argv.pop(1).split():
-    del SERVICES[name]
-from board_cli.commands import up
-up._announce = lambda terminal, *_, **__: terminal.say("ready")
-sys.exit(main())
-"""
 
 
 @dataclass(frozen=True)
@@ -73,7 +61,6 @@ BOUNDS = {
     "pages that are sent again though nothing has changed": 0,
     "like to number on another page, p50, s": 0.2,
     "like to number on another page, p99, s": 1.0,
-    "start, x one without web": 1.6,
     "memory of the largest web process, MB": 90,
 }
 
@@ -174,32 +161,6 @@ def popular_memory(board: EmbeddedBoard) -> Figures:
     return {POPULAR_MEMORY: sum(sizes) / history.POSTS}
 
 
-def starts(board: EmbeddedBoard, count: int) -> list[Figures]:
-    """Return, for each round, the board's start time relative to a start without the web service."""
-    found = []
-    for _ in range(count):
-        found.append({"start, x one without web": start_seconds(board) / start_seconds(board, "web")})
-    return found
-
-
-def start_seconds(board: EmbeddedBoard, *without: str) -> float:
-    command = [sys.executable, "-c", UP_WITHOUT, " ".join(without), "up"]
-    command += ["--data", str(board.layout.data), "--port-base", str(board.layout.port_base)]
-    began = time.monotonic()
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as process:
-        assert process.stdout is not None
-        output = []
-        for line in process.stdout:
-            output.append(line)
-            if line == "ready\n":
-                break
-        took = time.monotonic() - began
-        process.terminate()
-        process.communicate(timeout=TIMEOUT_SECONDS)
-    assert output[-1] == "ready\n", "".join(output)
-    return took
-
-
 def parts() -> dict[str, ModuleType]:
     """Import the `pages_NAME.py` modules, and return them by name. They import this module, so this cannot happen earlier."""
     paths = sorted(Path(__file__).parent.glob("pages_*.py"))
@@ -216,26 +177,18 @@ def step_names() -> list[str]:
 
 
 def arguments(argv: list[str]) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="./board bench pages", description="Measure what the board's pages and upkeep cost.")
+    parser = argparse.ArgumentParser(prog="./board bench pages", description="Measure what the board's pages cost.")
     parser.add_argument("--rounds", type=int, default=ROUNDS, help=f"of {REQUESTS} requests for each page (default {ROUNDS})")
-    parser.add_argument("--starts", type=int, default=STARTS, help=f"with and without web (default {STARTS})")
     parser.add_argument(
         "--only",
-        choices=("reading", "upkeep", "small-server", *parts()),
-        help="upkeep: backup, restore, republish, purge and verify; small-server: a board under a memory limit; "
-        "the others are parts of reading, and are only printed",
-    )
-    parser.add_argument(
-        "--posts", type=int, nargs=2, default=upkeep.SIZES, metavar="N", help="the two sizes for upkeep (default %(default)s)"
+        choices=("small-server", *parts()),
+        help="only print this part; small-server is a board under a memory limit",
     )
     parser.add_argument(
         "--memory-limit", type=int, default=small_server.LIMIT_MB, metavar="MB", help="for small-server (default %(default)s)"
     )
     parser.add_argument("--no-write", action="store_true", help="do not write the results into bench/RESULTS.md")
-    options = parser.parse_args(argv)
-    if not 0 < options.posts[0] < options.posts[1]:
-        parser.error("argument --posts: a smaller and a larger number above 0 are needed")
-    return options
+    return parser.parse_args(argv)
 
 
 def main(argv: list[str]) -> int:
@@ -246,7 +199,7 @@ def main(argv: list[str]) -> int:
     if options.only == "small-server":
         rows = board_table.rows([small_server.measure(options.memory_limit)], small_server.BOUNDS)
         board_table.report(small_server.TITLE, rows, write=False)
-    if options.only in (None, "reading"):
+    if options.only is None:
         results = dict(measure(options, step_names()))
         rows = board_table.rows_of_parts(results, all_bounds())
         board_table.report(TITLE, rows, write=False)
@@ -254,9 +207,6 @@ def main(argv: list[str]) -> int:
             measured = succeeded(results)
             runs = {f"`{name}`": document.circumstances() for name in measured}
             document.Manual().update_rows(TITLE, board_table.rows_of_parts(measured, all_bounds()), runs)
-    if options.only in (None, "upkeep"):
-        upkeep_rows = board_table.rows([upkeep.measure(options.posts)], upkeep.BOUNDS)
-        board_table.report(upkeep.TITLE, upkeep_rows, write=False)
     return int(any(row[-1] == FAILED for row in rows))
 
 
@@ -272,7 +222,7 @@ def measure(options: argparse.Namespace, names: Sequence[str]) -> Iterator[tuple
 
 
 def measure_seeded(options: argparse.Namespace, outcome: Outcome) -> list[Figures]:
-    """Add all measurements of the seeded board to `outcome`, also after one has failed. Return those of its restarts."""
+    """Add each measurement of the seeded board to `outcome` itself, so that the others count if one fails."""
     console = Console(highlight=False)
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
         console.print("starting a board, and seeding it")
@@ -286,8 +236,7 @@ def measure_seeded(options: argparse.Namespace, outcome: Outcome) -> list[Figure
                 if hasattr(part, "measure"):
                     console.print(f"{time.strftime('%H:%M:%S')} {name}")
                     outcome.attempt(partial(part.measure, board, options.rounds))
-        console.print("starting it again, with and without web")
-        return starts(board, options.starts)
+    return []
 
 
 def measure_part(part: ModuleType, rounds: int) -> list[Figures]:

@@ -1,7 +1,7 @@
 """Part of `./board bench pages`: measures the CPU time of all processes for the page of a post with 100 comments.
 
-Back-to-back requests are served from what the web service has cached, so a lone reader who pauses is measured too. The
-bounds are a third of the cost at commit 7c3e7dc. Other benchmarks share the helpers here.
+Back-to-back requests are served from what the web service has cached, so a lone reader who pauses is measured too.
+Other benchmarks share the helpers here.
 """
 
 import re

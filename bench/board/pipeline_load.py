@@ -3,7 +3,6 @@
 import os
 import signal
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -17,6 +16,7 @@ from confluent_kafka.admin import AdminClient, OffsetSpec
 from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 
 from bench.board.api_sites import POST
+from bench.harness import usage
 from bench.harness.http_load import CONNECTIONS
 
 GROUPS = ("popular", "read-view", "search", "notification")
@@ -31,11 +31,10 @@ IDLE_SHARE_MAX = 0.03  # Of a core.
 
 
 class LoadedBoard:
-    """A board with members and posts. `cpu` returns the CPU seconds used so far, by process. Each write causes one event."""
+    """A board with members and posts. Each write causes one event."""
 
-    def __init__(self, board: EmbeddedBoard, cpu: Callable[[], Counter[str]]) -> None:
+    def __init__(self, board: EmbeddedBoard) -> None:
         self.board = board
-        self.cpu = cpu
         self.list_url = f"{board.urls['web']}/read-view/v1/articles"
         self._http = urllib3.PoolManager(maxsize=CONNECTIONS + 1, timeout=ANSWER_TIMEOUT_SECONDS)
         self._admin = AdminClient({"bootstrap.servers": board.bootstrap_servers, "log_level": 0})
@@ -103,11 +102,14 @@ class LoadedBoard:
         for group in GROUPS:
             self.wait_for_group(group, events)
 
+    def cpu_seconds(self, process: str) -> float:
+        return usage.cpu_seconds(usage.process_tree(self.board.pid(process)))
+
     def wait_until_idle(self, process: str) -> None:
         def is_idle() -> bool:
-            cpu_before = self.cpu()[process]
+            cpu_before = self.cpu_seconds(process)
             time.sleep(IDLE_SAMPLE_SECONDS)
-            return self.cpu()[process] - cpu_before < IDLE_SAMPLE_SECONDS * IDLE_SHARE_MAX
+            return self.cpu_seconds(process) - cpu_before < IDLE_SAMPLE_SECONDS * IDLE_SHARE_MAX
 
         _poll_until(is_idle, f"{process} does not become idle")
 

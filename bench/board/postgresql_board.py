@@ -37,17 +37,16 @@ sys.exit(main())
 class PostgresqlBoard(EmbeddedBoard):
     """A board whose services use the local PostgreSQL server at the URL `server`, which names no database."""
 
-    def __init__(self, data: Path, server: str, python: str = sys.executable) -> None:
+    def __init__(self, data: Path, server: str) -> None:
         # Postpone the periodic consistency check between services, whose CPU time would distort the measurement.
         super().__init__(data, environment={"BOARD_COMPARE_SECONDS": "86400"})
         self.server = server
-        self._python = python
         with self.connect("postgres") as connection:
             (directory,) = connection.execute("SHOW data_directory").fetchone()
         self._postmaster = int(Path(directory, "postmaster.pid").read_text().split()[0])
 
     def command(self, command: str, *arguments: str) -> list[str]:
-        return [self._python, "-P", "-c", COMMAND, self.server, command, "--data", str(self.layout.data), *arguments]
+        return [sys.executable, "-P", "-c", COMMAND, self.server, command, "--data", str(self.layout.data), *arguments]
 
     def connect(self, database: str) -> psycopg.Connection:
         return psycopg.connect(f"{self.server}/{database}", autocommit=True)
@@ -82,11 +81,10 @@ def _of_ended_children(pid: int) -> float:
 
 
 @contextmanager
-def postgresql_board(python: str = sys.executable, environment: dict[str, str] | None = None) -> Iterator[PostgresqlBoard]:
-    """Start an empty board and a PostgreSQL server for it. Both are removed at the end. `python` has the code to run."""
+def postgresql_board() -> Iterator[PostgresqlBoard]:
+    """Start an empty board and a PostgreSQL server for it. Both are removed at the end."""
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, postgresql("board", connections=100) as url:
-        board = PostgresqlBoard(Path(directory, "data"), url.rpartition("/")[0], python)
-        board.environment |= environment or {}
+        board = PostgresqlBoard(Path(directory, "data"), url.rpartition("/")[0])
         with board.connect("postgres") as connection:
             for name in DATABASES:
                 connection.execute(f'CREATE DATABASE "{name}"')

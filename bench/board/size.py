@@ -15,6 +15,8 @@ from collections.abc import Callable, Mapping
 from itertools import cycle
 
 from board_cli.deployment.purge_record import Record
+from board_cli.running.clients.groups import wait_for_groups
+from board_cli.services import GROUPS
 from board_cli.terminal import Terminal
 from peers.postgresql import PostgresMissing
 from redis import Redis
@@ -23,12 +25,13 @@ from waiting import wait_until
 from bench.board import bulk
 from bench.board.pages_post import member_session
 from bench.board.postgresql_board import DATABASES, PostgresqlBoard, postgresql_board
-from bench.board.upkeep import wait_for_consumers
 from bench.harness.requirements import NotRun
 from bench.report import board_table
 from bench.report.table import Figures
 
 TITLE = "A large board"
+CATCH_UP_SECONDS_MAX = 3600.0
+OUTBOX_POLL_SECONDS = 0.5
 POSTS, COMMENTS_PER_POST = 200_000, 4
 ROUNDS, REQUESTS = 3, 40
 IDLE_SECONDS, QUIET_SECONDS, QUIET_WAITS_MAX = 8, 1.0, 30
@@ -108,6 +111,15 @@ def measure(board: PostgresqlBoard, options: argparse.Namespace) -> Figures:
     if options.verify:
         subprocess.run(board.command("verify"), env=board.environment, check=True)
     return figures
+
+
+def wait_for_consumers(board: PostgresqlBoard) -> None:
+    """Wait until the outboxes are empty and the consumer groups have no lag."""
+    deadline = time.monotonic() + CATCH_UP_SECONDS_MAX
+    while any(board.made(name, "GET", "outbox")["unsent"] for name in ("article", "comment")):
+        assert time.monotonic() < deadline, "the outboxes did not become empty"
+        time.sleep(OUTBOX_POLL_SECONDS)
+    assert wait_for_groups(board.bootstrap_servers, GROUPS, CATCH_UP_SECONDS_MAX) == []
 
 
 def _replace_author(board: PostgresqlBoard) -> None:

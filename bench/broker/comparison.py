@@ -14,24 +14,23 @@ from board_cli.terminal import Terminal
 from peers.java import PeerMissing, libs
 
 from bench.broker.catalog import MEASUREMENTS, Measurement
-from bench.broker.sides import Side, sides_of
+from bench.broker.sides import Side
 from bench.harness import jit
 from bench.harness.record_loop import INSTALLED_FORM
 from bench.harness.requirements import NotRun
 from bench.report import document, table
-from bench.report.table import HOSTS, OURS, THEIRS, Outcome, Outcomes
+from bench.report.table import OURS, THEIRS, Outcome, Outcomes
 
-TITLES = {1: "One broker", 3: "Three brokers", HOSTS: "Separate hosts"}
+TITLES = {1: "One broker", 3: "Three brokers"}
 
 
 def arguments(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board bench",
         description="Compare with Apache Kafka 4.3.1. `./board bench all` measures every table of bench/RESULTS.md; "
-        "see also `./board bench PART`, with fsync, slow-disk, pages, work, size, console, tasks, since, image.",
+        "see also `./board bench PART`, with fsync, tasks, pages, api, pipeline, inbox, console, size.",
     )
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
-    parser.add_argument("--hosts", action="store_true", help="three brokers on separate hosts with 1 ms of delay; needs root")
     parser.add_argument(
         "--only",
         nargs="+",
@@ -45,7 +44,9 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     )
     parser.add_argument("--rounds", type=int, default=5, help="alternating rounds (default 5)")
     parser.add_argument("--megabytes", type=int, default=400, help="produced and consumed per round and side (default 400)")
-    parser.add_argument("--seconds", type=float, default=6.0, help="of single records per round and side (default 6)")
+    parser.add_argument(
+        "--seconds", type=float, default=6.0, help="of the three kinds of small requests together, per round and side (default 6)"
+    )
     parser.add_argument("--warm-up", type=int, default=2000, help="megabytes produced on each side first (default 2000)")
     parser.add_argument(
         "--jit-seconds",
@@ -57,18 +58,16 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--update", action="store_true", help="with --only: replace these rows in bench/RESULTS.md")
     parser.add_argument("--no-write", action="store_true", help="do not write the results into bench/RESULTS.md")
     options = parser.parse_args(argv)
-    options.setup, options.brokers = (HOSTS, 3) if options.hosts else (options.brokers, options.brokers)
-    if unavailable := [name for name in options.only if options.setup not in MEASUREMENTS[name].setups]:
-        why = "is not measured with --hosts" if options.hosts else f"needs --brokers {3 if options.brokers == 1 else 1}"
-        parser.error(f"argument --only: {', '.join(unavailable)} {why}")
+    if unavailable := [name for name in options.only if MEASUREMENTS[name].brokers != options.brokers]:
+        parser.error(f"argument --only: {', '.join(unavailable)} needs --brokers {3 if options.brokers == 1 else 1}")
     if options.update and not options.only:
         parser.error("argument --update: needs --only; a run without it writes the whole table")
     return options
 
 
-def default_names(setup: table.Setup) -> list[str]:
+def default_names(brokers: int) -> list[str]:
     """Return the names of the measurements that run without `--only`."""
-    return [name for name, listed in MEASUREMENTS.items() if setup in listed.setups and setup != listed.optional_in]
+    return [name for name, listed in MEASUREMENTS.items() if listed.brokers == brokers]
 
 
 def require_kafka(option: str) -> None:
@@ -79,20 +78,19 @@ def require_kafka(option: str) -> None:
         raise NotRun(f"{missing}; {option} measures our side alone") from missing
 
 
-def measure(options: argparse.Namespace, names: Sequence[str], *, with_baselines: bool = True) -> Iterator[tuple[str, Outcomes]]:
+def measure(options: argparse.Namespace, names: Sequence[str]) -> Iterator[tuple[str, Outcomes]]:
     """Run these measurements in the catalog's order, and yield the outcomes of each. Raises NotRun without Java."""
     if not options.ours_only:
         require_kafka("--ours-only")
-    sides = [side for side in sides_of(options) if with_baselines or side.name in (OURS, THEIRS)]
+    sides = [Side(name, options) for name in ([OURS] if options.ours_only else [OURS, THEIRS])]
     try:
         for name, measurement in MEASUREMENTS.items():
             if name in names:
-                taking_part = [side for side in sides if side.name in (OURS, THEIRS, *measurement.baselines)]
-                # Brokers that this measurement does not use would take CPU time from it.
-                for side in sides:
-                    if measurement.has_own_brokers or side not in taking_part:
+                if measurement.has_own_brokers:
+                    # The warmed-up brokers would take CPU time from it.
+                    for side in sides:
                         side.end()
-                yield name, _rounds(name, measurement, taking_part)
+                yield name, _rounds(name, measurement, sides)
     finally:
         for side in sides:
             side.end()
@@ -105,7 +103,7 @@ def _rounds(name: str, measurement: Measurement, sides: list[Side]) -> Outcomes:
 
     def attempt(side: Side, number: int, outcome: Outcome) -> None:
         label = f"{name}, {side.name}, {number + 1} of {times[side]}"
-        if outcome.attempt(lambda: [side.inside_network(lambda: measurement.run(side, number))]):
+        if outcome.attempt(lambda: [measurement.run(side, number)]):
             Terminal().say(f"{label}: " + "; ".join(f"{figure} {value:.2f}" for figure, value in outcome.figures[-1].items()))
         else:
             Terminal().say(f"{label}: {outcome.failures[-1]}")
@@ -137,7 +135,7 @@ def _warm_up(name: str, measurement: Measurement, side: Side, first_number: int)
         return share
 
     try:
-        side.inside_network(lambda: jit.warm_up(run_round, side.options.jit_seconds))
+        jit.warm_up(run_round, side.options.jit_seconds)
     except jit.StillCompiling as error:
         return [table.reason(error)]
     except Exception as error:  # noqa: BLE001 - The table shows it, and the counted rounds get new brokers.
@@ -155,15 +153,13 @@ def settings(options: argparse.Namespace) -> str:
 
 def main(argv: list[str]) -> int:
     options = arguments(argv)
-    results = dict(measure(options, options.only or default_names(options.setup)))
-    rows, title = table.rows(results, options.setup), TITLES[options.setup]
+    results = dict(measure(options, options.only or default_names(options.brokers)))
+    rows, title = table.rows(results, options.brokers), TITLES[options.brokers]
     run = f"{document.circumstances()}, {settings(options)}"
     Terminal().say(f"\n{title}\n{run}; medians, with the quartiles in brackets.\n")
     table.show(table.HEADER, rows)
-    if baselines := table.baseline_rows({options.setup: results}):
-        table.show(table.BASELINE_HEADER, baselines)
     only_prints = options.no_write or options.ours_only or (options.only and not options.update)
     if not only_prints:
         measured = table.succeeded(results)
-        document.Manual().update_rows(title, table.rows(measured, options.setup), {f"`{name}`": run for name in measured})
+        document.Manual().update_rows(title, table.rows(measured, options.brokers), {f"`{name}`": run for name in measured})
     return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in rows) else 0

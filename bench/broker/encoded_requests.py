@@ -4,7 +4,6 @@ confluent-kafka needs more CPU time for a record than either broker does. This c
 partition in advance, and sends it again and again. Megabytes are those of the values before compression.
 """
 
-import os
 import time
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -16,7 +15,7 @@ from tinykraft_wire.record import compression
 from tinykraft_wire.record.builder import RecordBatchBuilder
 
 from bench.broker.failover import poll_until
-from bench.broker.measurements import PARTITIONS, PRODUCER, create_topic, delete_topic, size_name
+from bench.broker.measurements import PARTITIONS, PRODUCER, create_topic, delete_topic
 from bench.harness.brokers import Broker
 from bench.harness.events import VALUE_BYTES, Event, events
 from bench.harness.jit import cpu_seconds_without_jit
@@ -35,13 +34,6 @@ class Batch:
 
     encoded: bytes
     value_bytes: int
-
-
-def produce(broker: Broker, topic: str, record_bytes: int, total_bytes: int) -> Figures:
-    """Measure throughput and CPU time for random values without keys."""
-    records = (Event(None, os.urandom(record_bytes)) for _ in range(BATCH_BYTES // record_bytes))
-    batch = next(full_batches(records, "plain", now_ms()))
-    return _repeat(broker, topic, batch, total_bytes, f"produce {size_name(record_bytes)} encoded in advance")
 
 
 def produce_events(broker: Broker, topic: str, codec: str, total_bytes: int) -> Figures:

@@ -1,4 +1,4 @@
-"""Measures failover: how long writes pause when a partition's leader fails, and what a thousand partitions cost.
+"""Measures failover: how long writes pause when a partition's leader fails, and how soon a thousand new partitions accept them.
 
 After a failure, all acknowledged records are read again, and a missing one fails the measurement.
 """
@@ -26,8 +26,7 @@ from tinykraft_wire.protocol.messages.produce import ProduceResponse
 from tinykraft_wire.record.builder import build_batch
 
 from bench.broker.measurements import delete_topic
-from bench.harness.brokers import BreakableCluster, Broker
-from bench.harness.jit import cpu_seconds_without_jit
+from bench.harness.brokers import Broker
 from bench.harness.senders import PRODUCE_VERSION, produce_request
 from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
@@ -35,8 +34,7 @@ from bench.report.table import Figures
 TIMEOUT_SECONDS = 120.0
 RATE = 200
 QUIET_SECONDS = 1.0
-PARTITIONS_OF_GROWTH = 1000
-IDLE_SECONDS = 10.0
+NEW_PARTITIONS = 1000
 # Brokers have finished their background work when they use less than this share of a core. Kafka may never get there.
 QUIET_SHARE, QUIET_WAITS_MAX = 0.5, 8
 NODES = (1, 2, 3)
@@ -167,13 +165,13 @@ def break_leader(
     broker: Broker,
     topic: str,
     inject_fault: Callable[[int], None],
-    recover: Callable[[int], None] | None,
+    recover: Callable[[int], None],
     *,
     controller: bool = False,
 ) -> float:
     """Call `inject_fault` with the node id of a leader under load, and return the longest gap between acknowledgements.
 
-    `recover`, if given, repairs that node afterwards. With `controller`, the leader is also the active controller.
+    `recover` repairs that node afterwards. With `controller`, the leader is also the active controller.
     """
     active = controller_of(broker)
     victim = active if controller else next(node for node in NODES if node != active)
@@ -187,12 +185,10 @@ def break_leader(
         time.sleep(QUIET_SECONDS)
     finally:
         producer.end()
-        if recover is not None:
-            recover(victim)
+        recover(victim)
     if producer.failures:
         raise RuntimeError(f"{broker.name}: {len(producer.failures)} records failed: {producer.failures[0]}")
-    if recover is not None:
-        poll_until(lambda: leader_and_isr(broker, topic), lambda state: len(state[1]) == len(NODES))
+    poll_until(lambda: leader_and_isr(broker, topic), lambda state: len(state[1]) == len(NODES))
     verify_acknowledged(broker, topic, producer.acknowledged)
     # Acknowledgements sent just before the kill may arrive just after it, so the gap starts at the last of these.
     times = sorted(at for at in producer.acknowledged.values() if at > moment - 0.1)
@@ -209,8 +205,8 @@ def create_partitions(broker: Broker, topic: str) -> Figures:
     with ThreadPoolExecutor(len(NODES)) as pool:
         written = sum(pool.map(partial(_write_to_led_partitions, broker, topic), NODES))
     writable_seconds = time.monotonic() - began
-    if written != PARTITIONS_OF_GROWTH:
-        raise RuntimeError(f"{broker.name}: {written} of {PARTITIONS_OF_GROWTH} partitions were written to")
+    if written != NEW_PARTITIONS:
+        raise RuntimeError(f"{broker.name}: {written} of {NEW_PARTITIONS} partitions were written to")
     _wait_until_quiet(broker)
     delete_topic(broker, topic)
     _wait_until_quiet(broker)
@@ -235,37 +231,19 @@ def _write_to_led_partitions(broker: Broker, topic: str, node_id: int) -> int:
     return len(written)
 
 
-def growth(broker: BreakableCluster, topic: str) -> Figures:
-    """Measure the idle CPU time of 1,000 partitions, and the failover of the third that one broker leads. That one stays down."""
-    _seconds_to_create(broker, topic)
-    _wait_until_quiet(broker)
-    time.sleep(QUIET_SECONDS * 3)
-    cpu = cpu_seconds_without_jit(broker.pids)
-    time.sleep(IDLE_SECONDS)
-    idle = (cpu_seconds_without_jit(broker.pids) - cpu) / IDLE_SECONDS / len(broker.pids) * 100
-    admin, active = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0}), controller_of(broker)
-    _wait_for_leaders(admin, topic)
-    victim = next(node for node in NODES if node != active)
-    moment = time.monotonic()
-    broker.kill(victim)
-    _wait_for_leaders(admin, topic, victim)
-    moved = time.monotonic() - moment
-    return {"1,000 partitions, idle CPU of a broker, % of a core": idle, "a third of 1,000 partitions moved, s": moved}
-
-
 def _seconds_to_create(broker: Broker, topic: str) -> float:
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
     began = time.monotonic()
-    for future in admin.create_topics([NewTopic(topic, PARTITIONS_OF_GROWTH, 3)], operation_timeout=60).values():
+    for future in admin.create_topics([NewTopic(topic, NEW_PARTITIONS, 3)], operation_timeout=60).values():
         future.result(TIMEOUT_SECONDS)
     _wait_for_leaders(admin, topic)
     return time.monotonic() - began
 
 
-def _wait_for_leaders(admin: AdminClient, topic: str, dead_node: int = 0) -> None:
+def _wait_for_leaders(admin: AdminClient, topic: str) -> None:
     def all_have_leaders() -> bool:
         partitions = admin.list_topics(topic, timeout=30).topics[topic].partitions.values()
-        return len(partitions) == PARTITIONS_OF_GROWTH and all(p.leader > 0 and p.leader != dead_node for p in partitions)
+        return len(partitions) == NEW_PARTITIONS and all(p.leader > 0 for p in partitions)
 
     poll_until(all_have_leaders, bool)
 

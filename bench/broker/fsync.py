@@ -10,7 +10,7 @@ import statistics
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, nullcontext, suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 
 from board_cli.terminal import Terminal
@@ -19,7 +19,7 @@ from bench.broker import catalog, comparison, durable_writes, measurements, smal
 from bench.broker.sides import Side
 from bench.harness import jit
 from bench.harness.brokers import Broker
-from bench.harness.slow_disk import SlowDisk, slow_disk
+from bench.harness.memory import resident_free_memory
 from bench.report import document, fsync_table, table
 from bench.report.fsync_table import COMMIT, COMMITS, CONSUME, PRODUCE, RECORD_P50, RECORD_P99, SPREAD, TRANSACTION
 from bench.report.table import FSYNCING, OURS, THEIRS, Figures, Outcome, Outcomes
@@ -32,13 +32,17 @@ Part = Callable[[Side, int], Figures]
 
 
 def throughput(side: Side, number: int) -> Figures:
-    figures = catalog.throughput(side, number)
+    broker, topic = side.warm(), f"kilobyte-{number}"
+    with resident_free_memory(side.total_bytes * broker.replication_factor + catalog.CLIENT_BYTES):
+        figures = measurements.produce(broker, topic, 1000, side.total_bytes)
+    figures |= measurements.consume(broker, topic, side.total_bytes // 1000, 1000)
+    measurements.delete_topic(broker, topic)
     return {name: figures[name] for name in (PRODUCE, CONSUME)}
 
 
 def one_record(side: Side, number: int) -> Figures:
     # The first second is not counted.
-    _, figures = measurements.send_single_records(*_with_topic(side, "single"), 1 + side.options.seconds)
+    figures = measurements.send_single_records(*_with_topic(side, "single"), 1 + side.options.seconds)
     return {RECORD_P50: figures["acknowledged p50, ms"], RECORD_P99: figures["acknowledged p99, ms"]}
 
 
@@ -87,14 +91,6 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--brokers", type=int, nargs="+", choices=(3, 1), default=[3, 1], help="brokers a side (default both)")
     parser.add_argument("--only", nargs="+", choices=PARTS, default=[*PARTS], help="measure only these parts")
     parser.add_argument("--sides", nargs="+", choices=SIDES, default=[*SIDES], help="measure only these sides")
-    parser.add_argument(
-        "--fsync-ms",
-        type=float,
-        nargs="+",
-        default=[0],
-        metavar="MS",
-        help="measure with each of these delays added to every fsync of every side; needs a C compiler (default 0)",
-    )
     parser.add_argument("--rounds", type=int, default=3, help="alternating rounds (default 3)")
     parser.add_argument("--megabytes", type=int, default=300, help="produced and consumed per round and side (default 300)")
     parser.add_argument("--seconds", type=float, default=1.0, help="of each other figure per round and side (default 1)")
@@ -112,41 +108,39 @@ def arguments(argv: list[str]) -> argparse.Namespace:
 
 
 def measure(options: argparse.Namespace, setups: Sequence[str]) -> Iterator[tuple[str, Outcomes]]:
-    """Yield the outcomes of each of these keys of `fsync_table.SETUPS`. Raises NotRun without Java or a C compiler."""
+    """Yield the outcomes of each of these keys of `fsync_table.SETUPS`. Raises NotRun without Java."""
     if not options.ours_only:
         comparison.require_kafka("--sides ours")
     for setup in setups:
         with ExitStack() as stack:
-            disk = stack.enter_context(slow_disk()) if any(options.fsync_ms) else None
             sides = [_side(SIDES[name], fsync_table.SETUPS[setup], options) for name in options.sides]
             for side in sides:
                 stack.callback(side.end)
             outcomes: Outcomes = defaultdict(Outcome)
             for name in (name for name in PARTS if name in options.only):
-                _measure_part(name, sides, disk, outcomes)
+                _measure_part(name, sides, outcomes)
         yield setup, dict(outcomes)
 
 
 def _side(name: str, brokers: int, options: argparse.Namespace) -> Side:
     warm_up = min(options.warm_up, OUR_WARM_UP_MEGABYTES) if name == OURS else options.warm_up
-    own = {"setup": brokers, "brokers": brokers, "warm_up": warm_up, "jit_seconds": options.jit_seconds * brokers}
+    own = {"brokers": brokers, "warm_up": warm_up, "jit_seconds": options.jit_seconds * brokers}
     return Side(name, argparse.Namespace(**vars(options) | own))
 
 
-def _measure_part(name: str, sides: list[Side], disk: SlowDisk | None, outcomes: Outcomes) -> None:
+def _measure_part(name: str, sides: list[Side], outcomes: Outcomes) -> None:
     options, numbers = sides[0].options, itertools.count()
 
-    def run_round(side: Side, delay_ms: float = 0) -> Figures:
+    def run_round(side: Side) -> Figures:
         figures: Figures = {}
         side.running()
         # Otherwise this side's fsyncs would compete with the writeback of what Kafka has left in the page cache.
         os.sync()
-        with disk.delayed(delay_ms) if disk else nullcontext():
-            share = jit.compiler_share(lambda: figures.update(PARTS[name](side, next(numbers))), side.pids)
+        share = jit.compiler_share(lambda: figures.update(PARTS[name](side, next(numbers))), side.pids)
         if side.is_kafka:
             figures[fsync_table.JIT_SHARE.format(name)] = share * 100
         Terminal().say(f"{side.name}: " + "; ".join(f"{figure} {value:.2f}" for figure, value in figures.items()))
-        return {fsync_table.with_delay(figure, delay_ms): value for figure, value in figures.items()}
+        return figures
 
     def warm_up(side: Side) -> list[Figures]:
         side.running()
@@ -159,10 +153,10 @@ def _measure_part(name: str, sides: list[Side], disk: SlowDisk | None, outcomes:
     Terminal().say(f"== {name}, brokers: {options.brokers}, warm-up")
     for side in sides:
         outcomes[side.name].attempt(partial(warm_up, side))
-    for delay_ms, number in itertools.product(options.fsync_ms, range(options.rounds)):
-        Terminal().say(f"== {name}, brokers: {options.brokers}, round {number + 1} of {options.rounds}, {delay_ms:g} ms added")
+    for number in range(options.rounds):
+        Terminal().say(f"== {name}, brokers: {options.brokers}, round {number + 1} of {options.rounds}")
         for side in sides:
-            if not outcomes[side.name].attempt(lambda side=side, delay_ms=delay_ms: [run_round(side, delay_ms)]):
+            if not outcomes[side.name].attempt(lambda side=side: [run_round(side)]):
                 # The brokers may be in any state, so the next round gets new ones.
                 side.end()
 
@@ -180,7 +174,7 @@ def main(argv: list[str]) -> int:
     rows, run = fsync_table.rows(results), f"{document.circumstances()}, {comparison.settings(options)}"
     Terminal().say(f"\n{run}; medians, with the quartiles in brackets.\n")
     table.show(fsync_table.HEADER, rows)
-    is_complete = set(options.only) == set(PARTS) and set(options.sides) == set(SIDES) and 0 in options.fsync_ms
+    is_complete = set(options.only) == set(PARTS) and set(options.sides) == set(SIDES)
     if is_complete and not options.no_write and (measured := table.succeeded(results)):
         runs = {f"`{setup}`": f"{run}, {_compiling_left(outcomes)}" for setup, outcomes in measured.items()}
         document.Manual().update_rows(fsync_table.TITLE, fsync_table.rows(measured), runs)

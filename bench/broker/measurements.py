@@ -5,13 +5,11 @@ compressed. The consumer counts all produced records.
 """
 
 import os
-import threading
 import time
 from collections.abc import Callable
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from waiting import wait_until
 
 from bench.harness.brokers import Broker, client_settings
 from bench.harness.jit import cpu_seconds_without_jit
@@ -73,10 +71,6 @@ def _produce_one(broker: Broker) -> KafkaError | None:
 def idle_memory(broker: Broker) -> Figures:
     time.sleep(IDLE_SETTLE_SECONDS)
     return {"memory idle, MB": resident_mb(broker.pids) / len(broker.pids)}
-
-
-def memory_after_load(broker: Broker) -> Figures:
-    return {"memory after load, MB": resident_mb(broker.pids) / len(broker.pids)}
 
 
 def produce(broker: Broker, topic: str, record_bytes: int, total_bytes: int) -> Figures:
@@ -144,33 +138,15 @@ def read_all(consumer: Consumer, topic: str, expected: int) -> None:
         seen += len(messages)
 
 
-def single_records(broker: Broker, topic: str, seconds: float) -> Figures:
-    """Send 250 single records a second, and measure the latency to the acknowledgement and to a consumer."""
-    create_topic(broker, topic)
-    received: dict[bytes, float] = {}
-    stop, ready = threading.Event(), threading.Event()
-    thread = threading.Thread(target=_receive, args=(broker, topic, received, stop, ready), daemon=True)
-    thread.start()
-    try:
-        ready.wait(TIMEOUT_SECONDS)
-        sent, acknowledged = send_single_records(broker, topic, seconds)
-        wait_until(lambda: len(received) >= len(sent), f"all {len(sent)} single records to be consumed from {broker.name}", 10)
-    finally:
-        stop.set()
-        thread.join()
-    return acknowledged | _latencies("produced to consumed", [received[value] - began for value, began in sent.items()])
-
-
-def send_single_records(broker: Broker, topic: str, seconds: float) -> tuple[dict[bytes, float], Figures]:
-    """Send 250 single records a second. Return when each value was sent, and the latency of the acknowledgements."""
+def send_single_records(broker: Broker, topic: str, seconds: float) -> Figures:
+    """Send 250 single records a second, and measure the latency of the acknowledgements."""
     producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "acks": "all", "linger.ms": 0})
-    sent: dict[bytes, float] = {}
     acknowledged: list[float] = []
     due = time.monotonic()
     for index in range(int(seconds * SINGLE_RATE)):
         due += 1 / SINGLE_RATE
         value = index.to_bytes(8, "big") + os.urandom(SINGLE_BYTES - 8)
-        sent[value] = began = time.monotonic()
+        began = time.monotonic()
         done: list[KafkaError | None] = []
         producer.produce(topic, value, partition=index % PARTITIONS, on_delivery=lambda error, _, done=done: done.append(error))
         while not done:
@@ -179,25 +155,8 @@ def send_single_records(broker: Broker, topic: str, seconds: float) -> tuple[dic
             raise KafkaException(done[0])
         acknowledged.append(time.monotonic() - began)
         time.sleep(max(0.0, due - time.monotonic()))
-    return sent, _latencies("acknowledged", acknowledged)
-
-
-def _latencies(name: str, seconds: list[float]) -> Figures:
     # The first second warms connections up.
-    return {f"{name} p{share}, ms": percentile(seconds[SINGLE_RATE:], share / 100) * 1000 for share in (50, 99)}
-
-
-def _receive(broker: Broker, topic: str, received: dict[bytes, float], stop: threading.Event, ready: threading.Event) -> None:
-    settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "bench-single", "enable.auto.commit": False}
-    consumer = Consumer({**settings, "fetch.wait.max.ms": 500, "fetch.min.bytes": 1})
-    consumer.assign([TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)])
-    consumer.poll(1)
-    ready.set()
-    while not stop.is_set():
-        message = consumer.poll(0.1)
-        if message is not None and message.error() is None:
-            received[message.value() or b""] = time.monotonic()
-    consumer.close()
+    return {f"acknowledged p{share}, ms": percentile(acknowledged[SINGLE_RATE:], share / 100) * 1000 for share in (50, 99)}
 
 
 def create_topic(broker: Broker, topic: str, *, partitions: int = PARTITIONS, settings: dict[str, str] | None = None) -> None:

@@ -10,7 +10,7 @@ from bench.harness.memory import drop_page_cache, resident_free_memory
 from bench.harness.processes import client_processes, wait_for_start
 from bench.report.table import Figures
 
-PROCESSES = (1, 4, 8)
+PROCESSES = 8
 RECORD_BYTES = 1000
 # The buffer of a client, as in Kafka's own (buffer.memory). With more, latencies would measure the client's queue.
 BUFFER_KILOBYTES = 32768
@@ -21,27 +21,20 @@ SAMPLE_EVERY = 16
 
 
 def produce_at_once(broker: Broker, topic: str, total_bytes: int) -> Figures:
-    """Produce `total_bytes` from one client process, then from four, then from eight."""
-    figures: Figures = {}
+    """Produce `total_bytes` from several client processes."""
+    count = total_bytes // RECORD_BYTES // PROCESSES
     with resident_free_memory(total_bytes * broker.replication_factor + CLIENTS_BYTES):
-        for processes in PROCESSES:
-            drop_page_cache()
-            figures |= _produce_from(processes, broker, f"{topic}-{processes}", total_bytes // RECORD_BYTES // processes)
-    return figures
-
-
-def _produce_from(processes: int, broker: Broker, topic: str, count: int) -> Figures:
-    create_topic(broker, topic)
-    with client_processes(processes, _produce, broker.bootstrap_servers, topic, count) as jobs:
-        pass
-    delete_topic(broker, topic)
+        drop_page_cache()
+        create_topic(broker, topic)
+        with client_processes(PROCESSES, _produce, broker.bootstrap_servers, topic, count) as jobs:
+            pass
+        delete_topic(broker, topic)
     results = [job.result() for job in jobs]
     seconds = max(ended for _, ended, _ in results) - min(began for began, _, _ in results)
     waits = [wait for _, _, sampled in results for wait in sampled]
-    who = "1 process" if processes == 1 else f"{processes} processes"
     return {
-        f"produce 1 kB from {who}, MB/s": count * processes * RECORD_BYTES / 1e6 / seconds,
-        f"acknowledged p99 to {who}, ms": percentile(waits, 0.99),
+        f"produce 1 kB from {PROCESSES} processes, MB/s": count * PROCESSES * RECORD_BYTES / 1e6 / seconds,
+        f"acknowledged p99 to {PROCESSES} processes, ms": percentile(waits, 0.99),
     }
 
 

@@ -8,15 +8,13 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing
 
 from tinykraft.cli.client.cluster import Cluster as Connections
-from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
 from bench.broker.encoded_requests import full_batches, leader_addresses, now_ms
-from bench.broker.failover import poll_until
 from bench.broker.measurements import PARTITIONS
 from bench.harness.brokers import Broker
 from bench.harness.events import events
 from bench.harness.jit import cpu_seconds_without_jit
-from bench.harness.senders import BatchSender, CommitSender, IdempotentSender, Sender
+from bench.harness.senders import BatchSender, CommitSender, Sender
 from bench.report.table import Figures
 
 # The topic that each function is given must have this many partitions.
@@ -28,25 +26,24 @@ GROUPS = 20
 OFFSETS_PER_COMMIT = 10
 
 
-def many_partitions(broker: Broker, topic: str, seconds: float, *, idempotent: bool = False) -> Figures:
+def many_partitions(broker: Broker, topic: str, seconds: float) -> Figures:
     """Measure writes that have a small batch for each partition of the topic. A write is one request to each leader."""
     by_leader = partitions_by_leader(broker, topic, TOPIC_PARTITIONS)
     targets = list(by_leader.items()) * WIDE_PRODUCERS
-    senders = _producers(broker, topic, targets, batch_of(RECORDS_PER_PARTITION), idempotent=idempotent)
+    batch = batch_of(RECORDS_PER_PARTITION)
+    senders = (BatchSender(address, topic, partitions, batch) for address, partitions in targets)
     cost = _cpu_seconds_per_request(broker, senders, seconds) * len(by_leader)
-    request = "an idempotent request" if idempotent else "a request"
-    return {f"CPU of {request} to {TOPIC_PARTITIONS} partitions, ms": cost * 1e3}
+    return {f"CPU of a request to {TOPIC_PARTITIONS} partitions, ms": cost * 1e3}
 
 
-def small_producers(broker: Broker, topic: str, seconds: float, *, idempotent: bool = False) -> Figures:
+def small_producers(broker: Broker, topic: str, seconds: float) -> Figures:
     """Measure many connections that each send one record and wait for its acknowledgement."""
     leaders = leader_addresses(broker, topic)
     partitions = [number % PARTITIONS for number in range(SMALL_PRODUCERS)]
-    targets = [(leaders[partition], [partition]) for partition in partitions]
-    senders = _producers(broker, topic, targets, batch_of(1), idempotent=idempotent)
+    batch = batch_of(1)
+    senders = (BatchSender(leaders[partition], topic, [partition], batch) for partition in partitions)
     cost = _cpu_seconds_per_request(broker, senders, seconds)
-    producers = "idempotent producers" if idempotent else "producers"
-    return {f"CPU of a single record from {SMALL_PRODUCERS} {producers}, µs": cost * 1e6}
+    return {f"CPU of a single record from {SMALL_PRODUCERS} producers, µs": cost * 1e6}
 
 
 def offset_commits(broker: Broker, topic: str, seconds: float) -> Figures:
@@ -79,25 +76,6 @@ def exchange(senders: list[Sender]) -> None:
         sender.send()
     for sender in senders:
         sender.receive()
-
-
-def _producers(
-    broker: Broker, topic: str, targets: list[tuple[str, list[int]]], batch: bytes, *, idempotent: bool
-) -> Iterator[Sender]:
-    """Yield a sender for each target, which is a leader's address and some of its partitions."""
-    with Connections(broker.bootstrap_servers, "bench") as connections:
-        for address, partitions in targets:
-            if idempotent:
-                yield IdempotentSender(address, topic, partitions, batch, _new_producer_id(connections))
-            else:
-                yield BatchSender(address, topic, partitions, batch)
-
-
-def _new_producer_id(connections: Connections) -> int:
-    """Ask until it succeeds, because a broker refuses while it fetches a block of ids from the controller."""
-    request = InitProducerIdRequest(transactional_id=None)
-    response = poll_until(lambda: connections.any().ask(request, InitProducerIdResponse), lambda found: not found.error_code)
-    return response.producer_id
 
 
 def batch_of(count: int) -> bytes:

@@ -1,24 +1,20 @@
-"""`./board bench tasks`: compares Celery on our broker with Celery on Valkey, in alternating rounds. Takes two minutes.
+"""`./board bench tasks`: compares Celery on our broker with Celery on Valkey, in alternating rounds.
 
 Each side has one server, and two prefork workers of two processes that acknowledge late and prefetch 64 tasks each. Our broker
-fsyncs before it confirms a task, and Valkey once a second. A dead worker's task is measured on our side alone: with Valkey it
-waits for the visibility timeout, an hour by default.
+fsyncs before it confirms a task, and Valkey once a second.
 """
 
 import argparse
 import os
 import signal
-import statistics
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from itertools import count
 from pathlib import Path
-from typing import NamedTuple
 
 import tinykraft_celery  # noqa: F401 - it registers the URL's scheme
 from celery import Celery
@@ -30,22 +26,12 @@ from waiting import wait_until
 from bench.harness.brokers import DEFAULTS
 from bench.harness.usage import cpu_seconds
 from bench.report import table
-from bench.report.table import OURS, TASK_LATENCY, TASK_RATE, TASK_REDELIVERY, Outcome, Results, Row
+from bench.report.table import OURS, TASK_RATE, Outcome, Results, Row
 
 WORKERS, PROCESSES, PREFETCH = 2, 2, 64
 BACKLOG = 4000
-PACED, PACE_PER_S = 200, 45
-KILLS = 3
 TITLE, VALKEY = "Celery", "Valkey"
 HEADER = tuple(VALKEY if name == table.THEIRS else name for name in table.HEADER)
-
-
-class TaskStart(NamedTuple):
-    """When a task was sent and when it began, and the process group of the worker that ran it."""
-
-    sent_at: float
-    began_at: float
-    worker: float
 
 
 class Side:
@@ -73,18 +59,11 @@ class Side:
         path.touch()
         return path
 
-    def _send(self, journal: Path, seconds: float = 0, **options: object) -> None:
-        self._app.send_task("note", (str(journal), time.monotonic(), seconds), ignore_result=True, **options)
+    def _send(self, journal: Path) -> None:
+        self._app.send_task("note", (str(journal),), ignore_result=True, queue="backlog")
 
-    def send_from_threads(self, tasks: int, threads: int, **options: object) -> Path:
-        """Send empty tasks with these options of `apply_async`, and return their journal."""
-        journal = self._journal()
-        with ThreadPoolExecutor(threads) as pool:
-            list(pool.map(lambda _: self._send(journal, **options), range(tasks)))
-        return journal
-
-    def drain(self, journal: Path, tasks: int) -> list[TaskStart]:
-        """Switch the workers to the queue "backlog" until they have begun its tasks."""
+    def drain(self, journal: Path, tasks: int) -> list[float]:
+        """Switch the workers to the queue "backlog" until they have begun its tasks. Return when each began."""
         control = self._app.control
         control.cancel_consumer("celery", reply=True, limit=WORKERS, timeout=30)
         control.add_consumer("backlog")
@@ -98,11 +77,11 @@ class Side:
         journal = self._journal()
         began = time.monotonic()
         for _ in range(BACKLOG):
-            self._send(journal, queue="backlog")
+            self._send(journal)
         sending_s = time.monotonic() - began
         mains = [worker.pid for worker in self._workers]
         server_s, mains_s = cpu_seconds([self._server_pid]), cpu_seconds(mains)
-        times = sorted(start.began_at for start in self.drain(journal, BACKLOG))
+        times = sorted(self.drain(journal, BACKLOG))
         server_s, mains_s = cpu_seconds([self._server_pid]) - server_s, cpu_seconds(mains) - mains_s
         return {
             TASK_RATE: (len(times) - 1) / (times[-1] - times[0]),
@@ -111,37 +90,14 @@ class Side:
             "tasks/s that one thread sends": BACKLOG / sending_s,
         }
 
-    def paced(self) -> dict[str, float]:
-        """Measure latency at a low rate, from the call that sends a task to the first line of its function."""
-        journal = self._journal()
-        for _ in range(PACED):
-            self._send(journal)
-            time.sleep(1 / PACE_PER_S)
-        percentiles = statistics.quantiles([(start.began_at - start.sent_at) * 1000 for start in starts(journal, PACED)], n=100)
-        return {TASK_LATENCY: percentiles[49], TASK_LATENCY.replace("p50", "p99"): percentiles[98]}
 
-    def redelivery_s(self) -> float:
-        """Kill the worker that runs a task, and return the seconds until the task starts on another worker."""
-        journal = self._journal()
-        self._send(journal, seconds=2)
-        (first,) = starts(journal, 1)
-        (holder,) = (worker for worker in self._workers if worker.pid == first.worker)
-        killed_at = time.monotonic()
-        kill(holder)
-        again = starts(journal, 2)[1]
-        self._workers.remove(holder)
-        self._add_workers()
-        time.sleep(2)
-        return again.began_at - killed_at
-
-
-def starts(journal: Path, expected: int) -> list[TaskStart]:
+def starts(journal: Path, expected: int) -> list[float]:
     def have_begun() -> bool:
         time.sleep(0.2)  # Poll rarely, to leave the CPU to the workers.
         return journal.read_bytes().count(b"\n") >= expected
 
     wait_until(have_begun, f"{expected} tasks to begin")
-    return [TaskStart(*map(float, line.split())) for line in journal.read_text().splitlines()]
+    return [float(line) for line in journal.read_text().splitlines()]
 
 
 def kill(process: subprocess.Popen[bytes]) -> None:
@@ -151,17 +107,11 @@ def kill(process: subprocess.Popen[bytes]) -> None:
 
 
 @contextmanager
-def our_side() -> Iterator[tuple[BrokerProcess, Side]]:
+def both_sides() -> Iterator[tuple[Side, Side]]:
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-tasks-")))
         broker = stack.enter_context(BrokerProcess(DEFAULTS))
-        yield broker, Side(f"tinykraft://{broker.bootstrap_servers}", broker.pid, directory, stack)
-
-
-@contextmanager
-def both_sides() -> Iterator[tuple[Side, Side]]:
-    with our_side() as (_, ours), ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-tasks-")))
+        ours = Side(f"tinykraft://{broker.bootstrap_servers}", broker.pid, directory, stack)
         (port,) = free_ports(1)
         command = [str(get_binary_path()), "--bind", "127.0.0.1", "--port", str(port), "--appendonly", "yes", "--save", ""]
         valkey = subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL, start_new_session=True)
@@ -180,8 +130,7 @@ def measure(options: argparse.Namespace) -> Results:
     with both_sides() as sides:
         for _ in range(options.rounds):
             for side, outcome in zip(sides, outcomes.values(), strict=True):
-                outcome.figures.append(side.paced() | side.backlog())
-        outcomes[OURS].figures += [{TASK_REDELIVERY: sides[0].redelivery_s()} for _ in range(KILLS)]
+                outcome.figures.append(side.backlog())
     return {"all": outcomes}
 
 

@@ -1,4 +1,4 @@
-"""The Celery application that `tasks.py` measures. Its task appends its send time, start time and worker to a file."""
+"""The Celery application that `tasks.py` measures. Its task appends its start time to a file."""
 
 import os
 import time
@@ -11,10 +11,8 @@ app.conf.update(task_acks_late=True, task_ignore_result=True)
 
 
 @app.task(name="note")
-def note(path: str, sent_at: float, seconds: float) -> None:
-    line = f"{sent_at} {time.monotonic()} {os.getpgrp()}\n"
+def note(path: str) -> None:
+    line = f"{time.monotonic()}\n"
     journal = os.open(path, os.O_WRONLY | os.O_APPEND)
     os.write(journal, line.encode())
     os.close(journal)
-    if seconds:
-        time.sleep(seconds)

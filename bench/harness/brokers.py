@@ -3,8 +3,6 @@
 Each class is a context manager. Clusters use replication factor 3 and min.insync.replicas=2.
 """
 
-import atexit
-import compileall
 import os
 import shutil
 import signal
@@ -12,20 +10,16 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Mapping, Sequence
-from functools import cache
+from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, Self
 
-import wheels
 from peers.apache_kafka import HOST, ApacheKafka
-from peers.earlier import SOURCES, unpack
 from tinykraft.testing import Cluster, Security
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.settings import STRICT_REQUESTS
 
-READY_TIMEOUT_SECONDS = 30.0
 STOP_TIMEOUT_SECONDS = 15.0
 # Settings of three brokers.
 REPLICATED = {"default.replication.factor": "3", "min.insync.replicas": "2"}
@@ -58,15 +52,15 @@ class Broker(Protocol):
 
 
 class OurBroker:
-    """`tinykraft start` with its defaults, as a separate process, from the environment of `python`."""
+    """`tinykraft start` with its defaults, as a separate process."""
 
     name = "ours"
     replication_factor = 1
 
-    def __init__(self, python: Path | str = sys.executable, overrides: Mapping[str, str] | None = None) -> None:
+    def __init__(self, overrides: Mapping[str, str] | None = None) -> None:
         self.overrides = overrides or {}
         self.environment = dict(os.environ)
-        self.program = Path(python).with_name("tinykraft")
+        self.program = Path(sys.executable).with_name("tinykraft")
         self.directory = Path(tempfile.mkdtemp(prefix="board-bench-"))
         self.port, self.controller_port = free_ports(2)
         self.process: subprocess.Popen[bytes] | None = None
@@ -120,65 +114,14 @@ class InterpretedBroker(OurBroker):
         self.environment["TINYKRAFT_COMPILED"] = "0"
 
 
-class EarlierBroker(OurBroker):
-    """Our broker as it was at a commit, with its defaults and fsync. Raises CalledProcessError if git has no broker there."""
-
-    def __init__(self, commit: str) -> None:
-        root = _unpacked(commit)
-        super().__init__(overrides=FSYNC)
-        self.name = commit
-        self.environment["PYTHONPATH"] = os.pathsep.join(str(root / source) for source in SOURCES)
-
-
-@cache
-def _unpacked(commit: str) -> Path:
-    """Return a directory with a commit's sources and their bytecode, without which a start would be much slower."""
-    directory = Path(tempfile.mkdtemp(prefix="board-bench-sources-"))
-    atexit.register(shutil.rmtree, directory, ignore_errors=True)
-    unpack(commit, directory)
-    compileall.compile_dir(directory, quiet=1)
-    # Otherwise the broker's first fsync would wait for these files.
-    os.sync()
-    return directory
-
-
-class FloorServer(OurBroker):
-    """The server of floor.py, which only answers."""
-
-    name = "the floor"
-
-    def command(self) -> list[str]:
-        return [sys.executable, "-P", str(Path(__file__).with_name("floor.py")), str(self.port)]
-
-
-@cache
-def installed_wheel() -> Path:
-    """Install the broker's wheel, with bytecode, in a new virtual environment, and return that environment's interpreter."""
-    directory = Path(tempfile.mkdtemp(prefix="board-bench-wheel-"))
-    atexit.register(shutil.rmtree, directory, ignore_errors=True)
-    return wheels.install(directory, "--compile", *wheels.build(directory, "broker"))
-
-
-class BreakableCluster(Broker, Protocol):
-    """A cluster whose brokers can be killed, suspended and restarted individually."""
-
-    def kill(self, node_id: int) -> None: ...
-
-    def pause(self, node_id: int) -> None: ...
-
-    def resume(self, node_id: int) -> None: ...
-
-    def start(self, node_id: int) -> None: ...
-
-
 class OurCluster:
     """Three of our brokers, each in its own process."""
 
     name = "ours"
     replication_factor = 3
 
-    def __init__(self, overrides: Mapping[str, str] | None = None) -> None:
-        self.cluster = Cluster(3, {**DEFAULTS, **(overrides or {})})
+    def __init__(self) -> None:
+        self.cluster = Cluster(3, DEFAULTS)
         self.started_at = 0.0
 
     @property
@@ -208,23 +151,6 @@ class OurCluster:
 
     def start(self, node_id: int) -> None:
         self.cluster.start(node_id)
-
-
-class EarlierCluster(OurCluster):
-    """Three of our brokers as they were at a commit. Entering raises CalledProcessError if git has no broker there."""
-
-    def __init__(self, commit: str) -> None:
-        super().__init__()
-        self.name = commit
-        self._sources = tempfile.TemporaryDirectory(prefix="board-bench-")
-
-    def __enter__(self) -> Self:
-        with unpack(self.name, Path(self._sources.name))():
-            return super().__enter__()
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        super().__exit__(kind, error, trace)
-        self._sources.cleanup()
 
 
 class KafkaBroker:
@@ -284,20 +210,18 @@ class KafkaCluster(KafkaBroker):
         self.kafka.start(node_id)
 
 
-class CustomCluster:
-    """`count` brokers of the side `name`. With `controllers`, that many separate nodes form the controller quorum."""
+class SecuredCluster:
+    """One broker of the side `name`, with TLS, SCRAM logins and ACLs on every listener."""
 
-    def __init__(
-        self, name: str, count: int, *, controllers: int = 0, racks: Sequence[str] | None = None, security: Security | None = None
-    ) -> None:
+    replication_factor = 1
+
+    def __init__(self, name: str) -> None:
         self.name = name
-        self.replication_factor = min(3, count)
         self.started_at = 0.0
-        overrides = REPLICATED if count > 1 else {}
         self.nodes: Cluster | ApacheKafka = (
-            Cluster(count, DEFAULTS | overrides, controllers=controllers, racks=racks, security=security)
+            Cluster(1, DEFAULTS, security=SECURITY)
             if name == OurCluster.name
-            else ApacheKafka(count, overrides=overrides, as_shipped=True, controllers=controllers, racks=racks, security=security)
+            else ApacheKafka(1, as_shipped=True, security=SECURITY)
         )
 
     @property
@@ -315,13 +239,6 @@ class CustomCluster:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         self.nodes.__exit__(kind, error, trace)
-
-
-class SecuredCluster(CustomCluster):
-    """Brokers with TLS, SCRAM logins and ACLs on every listener."""
-
-    def __init__(self, name: str, count: int) -> None:
-        super().__init__(name, count, security=SECURITY)
 
 
 def client_settings(broker: Broker) -> dict[str, Any]:

@@ -9,7 +9,6 @@ import re
 import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from itertools import repeat
 from urllib.parse import urlsplit
 
 import uvloop
@@ -81,10 +80,3 @@ class Client:
                     reader, writer = await asyncio.open_connection(self._address.hostname, self._address.port)
         finally:
             writer.close()
-
-
-def saturate(url: str, seconds: float) -> int:
-    """GET the URL for this long. Return the number of responses, all of which must be successes."""
-    client = Client(url)
-    path = url.removeprefix(f"http://{urlsplit(url).netloc}")
-    return client.send(repeat(client.request(path)), seconds).responses

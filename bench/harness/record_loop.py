@@ -4,7 +4,7 @@ from pathlib import Path
 
 from tinykraft.log import walk_loader
 
-from bench.harness.brokers import Broker, CustomCluster, OurBroker, OurCluster
+from bench.harness.brokers import Broker, OurBroker, OurCluster
 
 COMPILED = "compiled"
 INTERPRETED = "interpreted"
@@ -24,10 +24,5 @@ def verify_form(broker: Broker, form: str = INSTALLED_FORM) -> None:
 def _log_paths(broker: Broker) -> list[Path]:
     if isinstance(broker, OurBroker):
         return [broker.directory / "log"]
-    if isinstance(broker, OurCluster):
-        processes = broker.cluster.brokers
-    elif isinstance(broker, CustomCluster):
-        processes = broker.nodes.brokers
-    else:  # The brokers are on separate hosts.
-        processes = broker.nodes
-    return [process.log_path for process in processes.values()]
+    cluster = broker.cluster if isinstance(broker, OurCluster) else broker.nodes
+    return [process.log_path for process in cluster.brokers.values()]

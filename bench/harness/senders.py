@@ -5,7 +5,7 @@ Both sides get the same bytes, and the error codes of every response are checked
 
 import socket
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -18,7 +18,6 @@ from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitResponse,
 )
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
-from tinykraft_wire.record.batch import read_header, stamp
 from waiting import wait_until
 
 # The versions that librdkafka sends.
@@ -103,29 +102,6 @@ class BatchSender(Sender):
     def _error_codes(self, body: bytes) -> list[int]:
         (topic,) = codec.decode(ProduceResponse, PRODUCE_VERSION, body).responses
         return [partition.error_code for partition in topic.partition_responses]
-
-
-class IdempotentSender(BatchSender):
-    """Appends a batch with a producer id, and takes the next sequence number after each success. So it cannot pipeline."""
-
-    def __init__(self, address: str, topic: str, partitions: Sequence[int], batch: bytes, producer_id: int) -> None:
-        self._topic = topic
-        self._partitions = partitions
-        self._batch = batch
-        self._header = read_header(batch)._replace(producer_id=producer_id, producer_epoch=0, base_sequence=0)
-        super().__init__(address, topic, partitions, self._numbered_batch())
-
-    def _numbered_batch(self) -> bytes:
-        header = self._header
-        _, parts = stamp(self._batch, header, timestamp_type=header.timestamp_type, max_timestamp=header.max_timestamp)
-        return b"".join(parts)
-
-    def _next_error_codes(self) -> list[int]:
-        codes = super()._next_error_codes()
-        if not any(codes):
-            self._header = self._header._replace(base_sequence=self._header.last_sequence + 1)
-            self._frame = _framed(produce_request(self._topic, self._partitions, self._numbered_batch()), PRODUCE_VERSION)
-        return codes
 
 
 class CommitSender(Sender):

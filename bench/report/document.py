@@ -58,11 +58,9 @@ class Manual:
     def update_rows(self, title: str, rows: Sequence[Row], runs: Mapping[str, str]) -> None:
         """Replace rows of the section `title` by the printed rows of the same names. `runs` says when and how they were measured.
 
-        The other rows keep their values and their runs. A row or a table that is not published is ignored. A new table,
+        The other rows keep their values and their runs. A row that is not published is ignored. A new table,
         which has only its header, gets all rows.
         """
-        if title not in published.PARTS:
-            return
         measured = {row[0]: _page_row(row) for row in rows}
         head = self._find(RESULTS, title, r"\|.*\n\|.*\n")[1]
         body = "".join(_line(measured.get(row[0], row)) for row in self.rows(title) or rows)

@@ -37,11 +37,6 @@ GOALS: dict[str, dict[str, tuple[float | None, float | None]]] = {
 }
 
 
-def with_delay(figure: str, delay_ms: float) -> str:
-    """Return the name of a figure that was measured with slower fsyncs. Such figures have no goals."""
-    return f"fsync +{delay_ms:g} ms, {figure}" if delay_ms else figure
-
-
 def row_name(setup: str, figure: str) -> str:
     return f"{PREFIXES[setup]}, {figure}"
 

@@ -28,9 +28,9 @@ PARTS = {
     "Celery": ("all",),
     "Pages": ("seeded", "compose"),
     "The REST API": ("all",),
-    "The event pipeline": ("sqlite",),
+    "The event pipeline": ("all",),
     "The inbox": ("all",),
     "A small server": ("all",),
-    "Console": ("standalone",),
+    "Console": ("all",),
     "A large board": ("all",),
 }

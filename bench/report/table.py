@@ -6,9 +6,9 @@ figures must meet. A ratio and its verdict are computed from the two medians as 
 
 import statistics
 import traceback
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from itertools import chain, count, product
+from itertools import chain, count
 
 from board_cli.terminal import Terminal, plain_table
 from rich.text import Text
@@ -18,38 +18,21 @@ from bench.harness.requirements import NotRun
 OURS, THEIRS = "ours", "Apache Kafka"
 # Unlike our brokers, Kafka's do not fsync by default. This side has `log.flush.interval.messages=1`.
 FSYNCING = "Apache Kafka with fsync"
-# A baseline takes part in the rounds of some measurements. This one is a server that only answers.
-FLOOR = "the floor"
-# Another baseline: the commit of release 1.0.0, with fsync. By default it does not check every record.
-RELEASE = "ac382efe"
-# What a table compares: one or three brokers, three on separate hosts, or Celery's transports.
+# What a table compares: one or three brokers, or Celery's transports.
 Setup = int | str
-HOSTS, TASKS = "hosts", "tasks"
+TASKS = "tasks"
 HEADER = ("metric", OURS, THEIRS, "ratio", "bound", "verdict")
-BASELINE_HEADER = ("metric", OURS, "baseline", "ratio", "bound", "verdict")
 MISSED, FAILED, NOT_RUN = "MISSED", "FAILED", "not run"
 REASON_LENGTH = 160
 PRINTED_WIDTH = 200
 Figures = dict[str, float]
 Row = tuple[str, ...]
 Bounds = dict[str, tuple[float, bool]]
-LOAD_MAXIMUM, LOAD_LATENCY = "offered load of 100 %, MB/s", "acknowledged p{} at {} % load, ms"
-LOAD_PERCENTS, LOAD_PERCENTILES = (10, 50, 90), (50, 99)
-TASK_RATE, TASK_LATENCY = "tasks/s at prefetch 64", "latency p50 at 45 tasks/s, ms"
-TASK_REDELIVERY = "worker killed, s until its task begins elsewhere"
+TASK_RATE = "tasks/s at prefetch 64"
 # Bounds on the ratio to Apache Kafka without fsync, by setup and figure: the limit, and whether more is better.
 # Those for producing 1 kB records and for a single record are in `fsync_table`.
 BOUNDS: dict[Setup, Bounds] = {
     1: {
-        "start to first acknowledged record, s": (0.1, False),
-        "installed wheel, start to first acknowledged record, s": (0.1, False),
-        "produce 1 kB, CPU-s per GB": (0.5, False),
-        "consume 1 kB, MB/s": (1.0, True),
-        "consume 1 kB, CPU-s per GB": (1.3, False),
-        "join to 100 members, s until all partitions have their new owners": (1.0, False),
-        "produce 100 B, MB/s": (1.3, True),
-        "produce 100 B encoded in advance, MB/s": (1.0, True),
-        "produce 100 B encoded in advance, CPU-s per GB": (0.8, False),
         "produce 100 B events, plain, MB/s": (1.0, True),
         "produce 100 B events, plain, CPU-s per GB": (0.8, False),
         "produce 100 B events, lz4, MB/s": (1.0, True),
@@ -61,92 +44,34 @@ BOUNDS: dict[Setup, Bounds] = {
         "CPU of a commit of 10 offsets, µs": (2.3, False),
         "compaction, plain, CPU-s per GB": (2.0, False),
         "compaction, lz4, CPU-s per GB": (2.0, False),
-        "acknowledged p99 to 4 processes, ms": (1.0, False),
         "acknowledged p99 to 8 processes, ms": (1.0, False),
-        "share group of 1 consumer, records/s": (1.0, True),
-        "share group of 4 consumers, records/s": (1.0, True),
         "SASL_SSL, produce 1 kB, MB/s": (1.0, True),
         "SASL_SSL, consume 1 kB, MB/s": (1.0, True),
-        "SASL_SSL, acknowledged p99 while 500 clients log in, ms": (1.0, False),
     },
     3: {
-        "produce 1 kB, CPU-s per GB": (0.33, False),
-        "consume 1 kB, MB/s": (1.0, True),
-        "consume 1 kB, CPU-s per GB": (1.3, False),
-        "join to 100 members, s until all partitions have their new owners": (1.0, False),
         "produce 100 B, MB/s": (1.2, True),
-        "acknowledged p99 with 3 cold readers, ms": (1.2, False),
-        "produced to consumed p50, ms": (1.3, False),
-        "produce 1 kB from 8 processes, MB/s": (1.5, True),
-        "acknowledged p99 to 8 processes, ms": (1.0, False),
         # Both sides take the client's timeout of 60 s, which it checks once a second; hence the 2 % of tolerance.
         "leader stopped (SIGSTOP), s without acknowledgement": (1.02, False),
         "1,000 partitions created, s": (1.0, False),
         "1,000 partitions created and written to, s": (1.0, False),
         "2 GB moved, s": (1.0, False),
         "acknowledged p99 while 2 GB move, ms": (1.0, False),
-        "transactions of 100 records, per s": (1.5, True),
-        "commit p50, ms": (1.0, False),
-        "commit p99, ms": (0.7, False),
-        "transactions of 100 records (Java), per s": (1.5, True),
-        "commit p50 (Java), ms": (1.0, False),
-        "commit p99 (Java), ms": (0.7, False),
-        "read_committed 1 kB, MB/s": (1.0, True),
-        "read_committed 1 kB, a tenth aborted, MB/s": (1.0, True),
-        "share group of 1 consumer, records/s": (1.0, True),
-        "share group of 4 consumers, records/s": (1.0, True),
-        "SASL_SSL, produce 1 kB, MB/s": (1.5, True),
-        "SASL_SSL, consume 1 kB, MB/s": (1.0, True),
     },
-    HOSTS: {},
-    TASKS: {TASK_RATE: (1.0, True), TASK_LATENCY: (1.5, False)},
+    TASKS: {TASK_RATE: (1.0, True)},
 }
-# The figures that are compared with each baseline, and the upper bound of the ratio if it has one.
-BASELINES: dict[str, dict[str, float | None]] = {
-    FLOOR: {"acknowledged p50, ms": None}
-    | {f"produce {size}{how}, MB/s": None for how in ("", " encoded in advance") for size in ("1 kB", "100 B")},
-    RELEASE: dict.fromkeys(("start to first acknowledged record, s", "memory idle, MB", "acknowledged p50, ms"), 1.0),
-}
-# Clusters other than three combined nodes: their numbers of separate controllers and of brokers.
-SHAPES = {"1 controller and 3 brokers": (1, 3), "3 controllers and 4 brokers": (3, 4), "5 combined nodes": (0, 5)}
 # Figures with absolute bounds, not relative to Apache Kafka's.
 ABSOLUTE = {
-    1: {
-        "memory idle, MB": 60.0,
-        "memory after load, MB": 120.0,
-        "join to 100 members, members that keep their partitions and pause": 0.0,
-        "memory for 200 clients that do not read, MB": 64.0,
-        "SASL_SSL, cost of 10,000 ACLs, % of a request's CPU": 5.0,
-        "SASL_SSL, memory for 200 clients that do not read, MB": 64.0,
-    },
+    1: {},
     3: {
         "start to first acknowledged record, s": 1.0,
         "memory idle, MB": 60.0,
-        "memory after load, MB": 120.0,
-        "join to 100 members, members that keep their partitions and pause": 0.0,
-        "memory for 200 clients that do not read, MB": 64.0,
         "leader killed, s without acknowledgement": 1.0,
         "leader killed that is the controller, s without acknowledgement": 1.0,
-        "1,000 partitions, idle CPU of a broker, % of a core": 5.0,
-        "a third of 1,000 partitions moved, s": 2.0,
-        "coordinator killed, s without a commit": 2.0,
-        "memory for 100,000 transactional ids, MB": 64.0,
-        "throttle of 10 MB/s, deviation, %": 10.0,
-        "memory of 9 idle nodes, MB": 400.0,
-        "rebalance, difference of the brokers' replica counts": 1.0,
-        "rebalance, moves above the minimum, %": 10.0,
-        "plan for 10,000 partitions, s": 2.0,
-        **{f"leader killed, {shape}, s without acknowledgement": 1.0 for shape in SHAPES},
     },
-    HOSTS: {},
-    TASKS: {TASK_REDELIVERY: 1.0},
+    TASKS: {},
 }
-# Figures that a setting or a timer decides, so that their ratio says nothing about speed.
-WITHOUT_RATIO = (LOAD_MAXIMUM, "throttle of 10 MB/s, MB/s", "leader killed, sessions of 1 s, s without acknowledgement")
-# All figures of `LatencyProbe` have this prefix and share one bound.
-LONGEST_WAIT, LONGEST_WAIT_MS = "longest wait beside", 100.0
 # For these the worst value counts, not the median.
-WORST = frozenset(name for name in ABSOLUTE[3] | ABSOLUTE[TASKS] if "killed" in name)
+WORST = frozenset(name for name in ABSOLUTE[3] if "killed" in name)
 
 
 @dataclass
@@ -207,22 +132,6 @@ def rows(results: Results, setup: Setup, rival: str = THEIRS) -> list[Row]:
     return table_rows
 
 
-def baseline_rows(by_setup: Mapping[Setup, Results]) -> list[Row]:
-    """Return the ratios of our figures to those of the baselines in the same rounds, with the columns of BASELINE_HEADER."""
-    table_rows: list[Row] = []
-    for setup, results in by_setup.items():
-        for sides, baseline in product(results.values(), BASELINES):
-            for name, limit in BASELINES[baseline].items():
-                ours, theirs = sides[OURS].values(name), sides.get(baseline, Outcome()).values(name)
-                if ours and theirs:
-                    ratio, cell = compare(ours, theirs, limit)
-                    holds = limit is None or ratio <= limit
-                    goal = ("", "") if limit is None else (f"must <= {limit:g} x", "holds" if holds else MISSED)
-                    brokers = "one broker" if setup == 1 else "three brokers"
-                    table_rows.append((f"{brokers} against {baseline}, {name}", spread(ours), spread(theirs), cell, *goal))
-    return table_rows
-
-
 def show(header: Row, table_rows: Sequence[Row]) -> None:
     printed, terminal = plain_table(*header), Terminal()
     for row in table_rows:
@@ -241,8 +150,8 @@ def _row(name: str, ours: Outcome, theirs: Outcome, setup: Setup) -> Row:
         return name, left, "failed" if theirs.failures else "-", "-", *verdict(name, shown, None, setup)
     ratio, cell = compare(our_values, their_values, BOUNDS[setup][name][0] if name in BOUNDS[setup] else None)
     right = spread(their_values, worst=name in WORST)
-    # An absolute bound needs no ratio, and one to a value near zero, such as the growth of memory, would mean nothing.
-    has_ratio = name not in ABSOLUTE[setup] and name not in WITHOUT_RATIO
+    # An absolute bound needs no ratio.
+    has_ratio = name not in ABSOLUTE[setup]
     return name, left, right, cell if has_ratio else "-", *verdict(name, shown, ratio, setup)
 
 
@@ -301,7 +210,7 @@ def spread(values: Sequence[float], *, worst: bool = False) -> str:
 
 def verdict(name: str, value: float, ratio: float | None, setup: Setup) -> tuple[str, str]:
     """Return the text of a figure's bound and whether it is met, or two empty strings if it has no bound."""
-    bound = LONGEST_WAIT_MS if name.startswith(LONGEST_WAIT) else ABSOLUTE[setup].get(name)
+    bound = ABSOLUTE[setup].get(name)
     if bound is not None:
         return f"must be <= {bound:g}", "holds" if value <= bound else MISSED
     if name not in BOUNDS[setup] or ratio is None:

@@ -8,21 +8,19 @@ from pathlib import Path
 import pytest
 
 from bench import whole_run
-from bench.broker import comparison
 from bench.harness.requirements import NotRun
 from bench.report import board_table, document, published
 from bench.report.document import Manual
 from bench.report.raw_results import RawResults
-from bench.report.table import OURS, THEIRS, Outcome, Outcomes
+from bench.report.table import OURS, Outcome, Outcomes
 
 pytestmark = pytest.mark.full
-# The row that each fake part measures. Parts `d` and `e` are not published.
+# The row that each fake part measures. Part `d` is not published.
 ROWS = {
     "a": "without a board: first page, s",
     "b": "without a board: memory, MB",
     "c": "CPU of the idle board, % of a core",
     "d": "figure d",
-    "e": "figure e",
 }
 
 
@@ -43,11 +41,11 @@ class Machine:
 
 @pytest.fixture
 def machine(real_manual: Manual, monkeypatch: pytest.MonkeyPatch) -> Machine:
-    """Give the command three tables of fake parts, and copies of the pages."""
+    """Give the command two tables of fake parts, and copies of the pages."""
     machine, rows = Machine(), partial(board_table.rows_of_parts, bounds={})
     tables = {
         name: whole_run.Table(name.title(), parts, machine.measure, board_table.HEADER, rows)
-        for name, parts in (("console", "abd"), ("pages", "c"), ("upkeep", "e"))
+        for name, parts in (("console", "abd"), ("pages", "c"))
     }
     monkeypatch.setattr(published, "PARTS", {"Console": ("a", "b"), "Pages": ("c",)})
     monkeypatch.setattr(whole_run, "tables", lambda **_: tables)
@@ -106,12 +104,9 @@ def test_name_of_a_table_selects_its_published_parts(machine: Machine) -> None:
     assert machine.measured == ["a", "b"]
 
 
-def test_unpublished_part_or_table_is_only_printed(
-    machine: Machine, real_manual: Manual, capsys: pytest.CaptureFixture[str]
-) -> None:
-    assert whole_run.main(["--only", "console/d", "upkeep"]) == 0
-    printed = capsys.readouterr().out
-    assert "figure d" in printed and "figure e" in printed
+def test_unpublished_part_is_only_printed(machine: Machine, real_manual: Manual, capsys: pytest.CaptureFixture[str]) -> None:
+    assert whole_run.main(["--only", "console/d"]) == 0
+    assert "figure d" in capsys.readouterr().out
     assert (real_manual.root / document.RESULTS).read_bytes() == (document.ROOT / document.RESULTS).read_bytes()
 
 
@@ -142,9 +137,3 @@ def test_real_page_has_exactly_the_published_tables_and_their_parts_exist() -> N
     existing = {listed.title: listed.parts for listed in whole_run.tables().values()}
     for title, parts in published.PARTS.items():
         assert set(parts) <= set(existing[title]), title
-
-
-def test_brokers_are_measured_without_baselines(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(comparison, "libs", lambda: None)
-    monkeypatch.setattr(comparison, "_rounds", lambda _name, _measurement, sides: [side.name for side in sides])
-    assert dict(whole_run.tables()["one"].measure(["single-records"])) == {"single-records": [OURS, THEIRS]}

@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 300
 PURE = {"TINYKRAFT_COMPILED": "0"}
@@ -98,8 +100,6 @@ def install_into(target: Path, *packages: str) -> Path:
 
 def skip_without_compiler() -> None:
     """Skip the test on a machine that cannot compile the broker's record loop."""
-    import pytest  # The benchmarks use this module without pytest.
-
     script = runpy.run_path(str(ROOT / "libs/wire/compile_walk.py"))
     try:
         script["compiler_command"]()

@@ -5,7 +5,6 @@ from contextlib import closing
 from statistics import mean
 
 import pytest
-from confluent_kafka import Consumer, TopicPartition
 from tinykraft_wire.record.batch import read_header
 from tinykraft_wire.record.builder import build_batch
 
@@ -13,7 +12,7 @@ from bench.broker import compaction, encoded_requests, measurements, small_reque
 from bench.harness import record_loop
 from bench.harness.brokers import Broker, InterpretedBroker
 from bench.harness.events import VALUE_BYTES, events
-from bench.harness.senders import BatchSender, IdempotentSender
+from bench.harness.senders import BatchSender
 from bench.report.table import BOUNDS
 
 pytestmark = [pytest.mark.full, pytest.mark.skipif("sys.platform != 'linux'", reason="reads Linux's CPU clocks")]
@@ -57,20 +56,6 @@ def test_broker_accepts_the_small_requests(broker: Broker) -> None:
     for measure in (small_requests.many_partitions, small_requests.small_producers, small_requests.offset_commits):
         (cost,) = measure(broker, "wide", 0).values()
         assert cost > 0
-    (cost,) = small_requests.many_partitions(broker, "wide", 0, idempotent=True).values()
-    assert cost > 0
-
-
-def test_no_batch_of_an_idempotent_sender_is_dropped_as_a_duplicate(broker: Broker) -> None:
-    measurements.create_topic(broker, "numbered")
-    batch = build_batch([(None, b"x")] * 2)
-    with closing(IdempotentSender(broker.bootstrap_servers, "numbered", [0], batch, producer_id=7)) as sender:
-        sender.wait_until_served()
-        for _ in range(2):
-            sender.send()
-            sender.receive()
-    with closing(Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "numbered"})) as consumer:
-        assert consumer.get_watermark_offsets(TopicPartition("numbered", 0), timeout=measurements.TIMEOUT_SECONDS) == (0, 6)
 
 
 def test_one_refused_partition_fails_a_measurement(broker: Broker) -> None:

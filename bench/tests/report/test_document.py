@@ -70,12 +70,12 @@ def test_parts_of_one_run_share_a_line_and_a_replaced_run_leaves_none(manual: Ma
 
 
 def test_update_keeps_the_rows_and_the_run_of_a_failed_measurement(real_manual: Manual, monkeypatch: pytest.MonkeyPatch) -> None:
-    failed = table.Outcome([{"produce 1 kB, MB/s": 1}], failures=["no port"])
-    results = {"secure": {table.OURS: table.Outcome([{"a": 1}])}, "throughput": {table.OURS: failed}}
+    failed = table.Outcome([{"acknowledged p99 to 8 processes, ms": 1}], failures=["no port"])
+    results = {"secure": {table.OURS: table.Outcome([{"a": 1}])}, "producers": {table.OURS: failed}}
     monkeypatch.setattr(comparison, "measure", lambda *_: results.items())
     monkeypatch.setattr(document, "Manual", lambda: real_manual)
     monkeypatch.setattr(document, "circumstances", lambda: "Friday")
-    comparison.main(["--only", "secure", "throughput", "--update"])
+    comparison.main(["--only", "secure", "producers", "--update"])
     assert [part for part, run in real_manual.runs("One broker").items() if run.startswith("Friday")] == ["`secure`"]
     assert real_manual.rows("One broker") == Manual().rows("One broker")
 

@@ -23,7 +23,6 @@ def rows(figure: str, *values: float) -> list[Row]:
         (COMMIT, (2, 1, 2), ("none; <= 1 x", "holds")),
         (COMMIT, (2.1, 9, 2), ("none; <= 1 x", MISSED)),
         (COMMIT, (9,), ("", "")),
-        (fsync_table.with_delay(COMMIT, 2), (9, 1, 1), ("", "")),
     ],
 )
 def test_row_holds_if_each_ratio_meets_its_limit(figure: str, values: tuple[float, ...], goal: tuple[str, str]) -> None:

@@ -2,8 +2,7 @@
 
 Each measurement is repeated in rounds on two sides: this project's broker (`OURS`) and Apache Kafka (`THEIRS`). A figure is one
 named number from a round. `rows(results, brokers)` takes {measurement: {side: Outcome}} and returns rows of (metric, ours,
-theirs, ratio, bound, verdict). `verdict(name, value, ratio, brokers)` returns the last two cells. Bounds are looked up by the
-figure's name.
+theirs, ratio, bound, verdict). Bounds are looked up by the figure's name.
 """
 
 import pytest
@@ -11,22 +10,18 @@ import pytest
 from bench.harness.requirements import NotRun
 from bench.report.table import (
     FAILED,
-    FLOOR,
     HEADER,
     MISSED,
     NOT_RUN,
     OURS,
     REASON_LENGTH,
-    RELEASE,
     THEIRS,
     Outcome,
-    baseline_rows,
     ratios,
     reason,
     rounded,
     rows,
     spread,
-    verdict,
 )
 
 KILLED = "leader killed, s without acknowledgement"
@@ -64,15 +59,15 @@ def test_ratio_to_zero_is_infinite() -> None:
 
 def test_a_row_has_both_sides_and_their_ratio() -> None:
     name = "produce 100 B, MB/s"
-    results = {"throughput": {OURS: outcome(name, 300, 310), THEIRS: outcome(name, 150, 155)}}
-    (row,) = rows(results, 1)
+    results = {"small-records": {OURS: outcome(name, 300, 310), THEIRS: outcome(name, 150, 155)}}
+    (row,) = rows(results, 3)
     assert len(row) == len(HEADER)
     assert row == (
         name,
         "305 (302 to 308)",
         "152 (151 to 154)",
         "2.01 (rounds: 2 to 2)",
-        "must >= 1.3 x",
+        "must >= 1.2 x",
         "holds",
     )
 
@@ -90,8 +85,8 @@ def test_ratio_and_verdict_follow_from_the_printed_medians(
     ours: tuple[float, ...], theirs: tuple[float, ...], ratio: str, result: str
 ) -> None:
     """In the first two cases, the median of the rounds' ratios would give the opposite verdict."""
-    name = "consume 1 kB, MB/s"
-    (row,) = rows({"throughput": {OURS: outcome(name, *ours), THEIRS: outcome(name, *theirs)}}, 1)
+    name = "SASL_SSL, produce 1 kB, MB/s"
+    (row,) = rows({"secure": {OURS: outcome(name, *ours), THEIRS: outcome(name, *theirs)}}, 1)
     assert row[3:] == (ratio, "must >= 1 x", result)
 
 
@@ -102,9 +97,9 @@ def test_ratio_that_equals_its_limit_meets_it() -> None:
 
 
 def test_row_with_an_absolute_bound_has_no_ratio() -> None:
-    name = "memory for 200 clients that do not read, MB"
-    results = {"stalled-readers": {OURS: outcome(name, 0.87), THEIRS: outcome(name, -0.07)}}
-    assert rows(results, 1) == [(name, "0.87", "-0.07", "-", "must be <= 64", "holds")]
+    name = "memory idle, MB"
+    results = {"start": {OURS: outcome(name, 41), THEIRS: outcome(name, 401)}}
+    assert rows(results, 3) == [(name, "41", "401", "-", "must be <= 60", "holds")]
 
 
 def test_failover_verdict_uses_the_worst_round_instead_of_the_median() -> None:
@@ -132,17 +127,17 @@ def test_failure_on_one_side_adds_a_row_and_keeps_the_successful_results(
 
 
 def test_measurement_that_failed_on_both_sides_has_a_row_with_both_reasons() -> None:
-    results = {"cut-off": {OURS: Outcome(failures=["needs root"]), THEIRS: Outcome(failures=["needs root"])}}
+    results = {"stop": {OURS: Outcome(failures=["needs root"]), THEIRS: Outcome(failures=["needs root"])}}
     assert rows(results, 3) == [
-        ("cut-off", "1 of 1 failed", "1 of 1 failed", "-", "ours: needs root; Apache Kafka: needs root", FAILED)
+        ("stop", "1 of 1 failed", "1 of 1 failed", "-", "ours: needs root; Apache Kafka: needs root", FAILED)
     ]
 
 
 def test_run_without_kafka_has_no_ratios_and_checks_only_absolute_bounds() -> None:
-    results = {"all": {OURS: Outcome([{"memory idle, MB": 70, "produce 1 kB, MB/s": 100}])}}
-    assert rows(results, 1) == [
+    results = {"all": {OURS: Outcome([{"memory idle, MB": 70, "produce 100 B, MB/s": 100}])}}
+    assert rows(results, 3) == [
         ("memory idle, MB", "70", "-", "-", "must be <= 60", MISSED),
-        ("produce 1 kB, MB/s", "100", "-", "-", "", ""),
+        ("produce 100 B, MB/s", "100", "-", "-", "", ""),
     ]
 
 
@@ -151,25 +146,10 @@ def test_failure_reason_is_one_short_line_without_table_separators() -> None:
     assert len(reason(RuntimeError("x" * 1000))) == REASON_LENGTH
 
 
-def test_longest_wait_over_100_ms_misses_the_shared_bound() -> None:
-    assert verdict("longest wait beside Fetch, ms", 101, None, 3) == ("must be <= 100", MISSED)
-
-
 def test_measurement_that_cannot_run_is_not_reported_as_a_failure() -> None:
     def measure() -> list[dict[str, float]]:
         raise NotRun("needs root")
 
     ours = Outcome()
     assert not ours.attempt(measure)
-    assert rows({"cut-off": {OURS: ours}}, 3)[0][-2:] == ("needs root", NOT_RUN)
-
-
-def test_baselines_get_rows_of_their_own_with_our_ratio_to_them() -> None:
-    name = "acknowledged p50, ms"
-    sides = {OURS: outcome(name, 6), THEIRS: outcome(name, 12)}
-    by_setup = {1: {"single": sides | {FLOOR: outcome(name, 2)}}, 3: {"single": sides | {RELEASE: outcome(name, 5)}}}
-    assert baseline_rows(by_setup) == [
-        (f"one broker against {FLOOR}, {name}", "6", "2", "3", "", ""),
-        (f"three brokers against {RELEASE}, {name}", "6", "5", "1.20", "must <= 1 x", MISSED),
-    ]
-    assert [row[:4] for row in rows(by_setup[1], 1)] == [(name, "6", "12", "0.50")]
+    assert rows({"stop": {OURS: ours}}, 3)[0][-2:] == ("needs root", NOT_RUN)

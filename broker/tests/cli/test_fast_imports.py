@@ -1,4 +1,4 @@
-"""Tests that a broker imports few modules and rarely collects garbage at startup. `./board bench --only start` measures it."""
+"""Tests that a broker imports few modules and rarely collects garbage at startup. `./board bench` measures the start."""
 
 import gc
 import subprocess
