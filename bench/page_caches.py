@@ -52,8 +52,8 @@ class Board(EmbeddedBoard):
 
 def switches():
     """Return, for each cache, the attribute to replace in order to turn it off."""
+    from board_web.forum.pages.member_cache import Shared  # noqa: PLC0415 - Django has to be set up first
     from board_web.forum.pages.templatetags import board as tags  # noqa: PLC0415
-    from board_web.gateway.caching.shared import Shared  # noqa: PLC0415 - Django has to be set up first
     from board_web.shared.clients import comment_cache, http, like_cache  # noqa: PLC0415
     from board_web.shared.markup import markdown  # noqa: PLC0415
     from django.templatetags.cache import CacheNode  # noqa: PLC0415
@@ -76,7 +76,8 @@ def without_each_cache(board, article_id, member, rounds):
     """Print the cost of the post's page in each of CASES, with all caches on and with each one turned off."""
     os.environ |= board.layout.service_env(SERVICES["web"]) | {"DJANGO_SETTINGS_MODULE": "board_web.settings"}
     django.setup()
-    from board_web.gateway.caching import shared, store  # noqa: PLC0415
+    from board_web.forum.pages import member_cache  # noqa: PLC0415
+    from board_web.gateway.caching import store  # noqa: PLC0415
     from board_web.shared.clients import http  # noqa: PLC0415
     from django.conf import settings  # noqa: PLC0415
     from django.core.management import call_command  # noqa: PLC0415
@@ -85,7 +86,7 @@ def without_each_cache(board, article_id, member, rounds):
     settings.STATIC_ROOT = board.layout.data / "static"
     call_command("collectstatic", interactive=False, verbosity=0)
     # A shared thread lasts for VIEWS views: as at that many views a second, on any machine.
-    store.TTL_SECONDS, shared.RENEW_SECONDS, store.SETTLE_SECONDS = 600, 600, 0
+    store.TTL_SECONDS, member_cache.RENEW_SECONDS, store.SETTLE_SECONDS = 600, 600, 0
     patches, edits = switches(), itertools.count()
     pids = process_trees(map(board.pid, ("article", "comment", "read-view")))
     first = board.made("comment", "GET", "comments", article_id=article_id)["items"][0]["id"]

@@ -25,13 +25,13 @@ Environ = dict[str, Any]
 
 @pytest.fixture
 def web_cache(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    from board_web.forum.pages import guest_pages
-    from board_web.gateway.caching import follower, shared, store
+    from board_web.forum.pages import guest_pages, member_cache
+    from board_web.gateway.caching import follower, store
 
     settings.VALKEY_URL, settings.RESPONSE_CACHE = server.url, True
     for module, name in ((store, "TTL_SECONDS"), (follower, "TIMEOUT_SECONDS"), (changes, "TIMEOUT_SECONDS")):
         monkeypatch.setattr(module, name, FOREVER_SECONDS)
-    monkeypatch.setattr(shared, "RENEW_SECONDS", FOREVER_SECONDS)
+    monkeypatch.setattr(member_cache, "RENEW_SECONDS", FOREVER_SECONDS)
     monkeypatch.setattr(store, "SETTLE_SECONDS", 0)
     monkeypatch.setattr(changes.changes, "_breaker", changes.Changes()._breaker)  # An earlier test may have opened it.
     monkeypatch.setattr(follower.follower, "_watchers", [])
@@ -79,6 +79,7 @@ def _respond(loop: asyncio.AbstractEventLoop, environ: Environ, ask_django: Call
 
     Django runs in the test's thread, so that the test can capture its queries.
     """
+    from board_web.forum.pages import guest_pages
     from board_web.gateway.caching.layer import ResponseCache
 
     missed, fresh, messages = Future(), Future(), []
@@ -93,7 +94,8 @@ def _respond(loop: asyncio.AbstractEventLoop, environ: Environ, ask_django: Call
     async def collect(message: Any) -> None:
         messages.append(message)
 
-    responding = asyncio.run_coroutine_threadsafe(ResponseCache(django)(_scope_of(environ), None, collect), loop)
+    cache = ResponseCache(django, variant_of=guest_pages.preferences_of, on_hit=guest_pages.count_view)
+    responding = asyncio.run_coroutine_threadsafe(cache(_scope_of(environ), None, collect), loop)
     wait([missed, responding], return_when=FIRST_COMPLETED)
     if missed.done():
         fresh.set_result(ask_django(environ))

@@ -17,6 +17,7 @@ from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
 from board_web.accounts import revoking
 from board_web.base.request_threads import RequestThreads
+from board_web.forum.pages import guest_pages
 from board_web.forum.pictures.receiving import Uploads
 from board_web.forum.visits.recording import visits
 from board_web.gateway.caching.follower import follower
@@ -53,7 +54,8 @@ class Layers:
         self.followers = (feed, Presence(feed), pages)  # `Presence` tells the worker that pages are open.
         # Each layer passes on what is not its own.
         self.gateway = Gateway(Uploads(RequestThreads(views)))
-        inner = CrossOrigin(Streams(ResponseCache(self.gateway), feed, pages))
+        cache = ResponseCache(self.gateway, variant_of=guest_pages.preferences_of, on_hit=guest_pages.count_view)
+        inner = CrossOrigin(Streams(cache, feed, pages))
         self.application: Application = ServeStaticASGI(
             RefuseProxies(inner) if settings.DEBUG else inner,
             root=None if settings.DEBUG else settings.STATIC_ROOT,

@@ -18,6 +18,7 @@ from board_web.gateway.caching import follower as follower_module
 from board_web.gateway.caching import layer
 from board_web.gateway.caching import store as store_module
 from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.responses import ON_HIT
 from board_web.gateway.caching.statistics import Counts, Statistics
 from board_web.gateway.caching.store import store
 from board_web.shared.live import feed as feed_module
@@ -55,7 +56,7 @@ class Service:
         self.groups, self.options = [POST], {"is_personal": False}
         self.may_answer = asyncio.Event()
         self.may_answer.set()
-        self.cache = layer.ResponseCache(self._answer)
+        self.cache = layer.ResponseCache(self._answer, variant_of=guest_pages.preferences_of, on_hit=guest_pages.count_view)
 
     async def _answer(self, scope, receive, send):
         self.requests += 1
@@ -385,9 +386,12 @@ def test_a_hit_on_a_posts_page_counts_its_view(play, monkeypatch):
     monkeypatch.setattr(guest_pages.readers, "reads", lambda request, post: views.append((request.headers["User-Agent"], post)))
 
     async def scenario(service):
-        service.headers[guest_pages.VIEW_OF] = "7"
+        service.headers[ON_HIT] = "7"
         await service.get(("user-agent", "first"))
         assert (await service.get(("user-agent", "second"))).is_hit
+        service.headers[ON_HIT] = "no id"
+        assert not [name for name in (await service.get(query="other")).headers if name.startswith("gateway-")]
+        assert (await service.get(query="other")).is_hit
         assert views == [("second", 7)]
 
     play(scenario)

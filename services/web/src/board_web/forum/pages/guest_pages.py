@@ -4,15 +4,16 @@ Visitors with a session or a token get responses of their own: those have their 
 their account in its database.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from functools import wraps
-from typing import Any, TypeVar
+from typing import Any
 
 from cachetools import TTLCache
 from django.conf import settings
 from django.contrib.auth.models import AnonymousUser
-from django.http import HttpRequest, HttpResponse, HttpResponseBase
-from servicekit.rest.caching import cacheable
+from django.http import HttpRequest, HttpResponse, parse_cookie
+from django.utils.translation import get_language_from_request
+from servicekit.rest.caching import ResponseT, cacheable
 from servicekit.runtime import change_feed
 from servicekit.serving.asgi import Scope, environ_of
 
@@ -20,19 +21,30 @@ from board_web.accounts.selectors import forget_names
 from board_web.base import own_changes
 from board_web.forum.counting.reading import readers
 from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.responses import ON_HIT
+from board_web.shared.ui.context import choices_of
 
-VIEW_OF = "Gateway-Cache-View-Of"  # A directive with the id of the post whose view each hit counts.
 LIST_GROUPS = (change_feed.of_projection("read_view"), change_feed.of_projection("popular"), change_feed.of_publisher("article"))
 View = Callable[..., HttpResponse]
-ResponseT = TypeVar("ResponseT", bound=HttpResponseBase)
+COOKIE_BYTES_MAX = 4096
 # A reader counts once in ten minutes anyway. Skipping their repeated hits here spares the queue of views and Valkey.
 RECENT_VIEWS_MAX, RECENT_VIEW_SECONDS = 4096, 60.0
 _VIEWER_HEADERS = (b"user-agent", b"sec-fetch-dest", b"sec-purpose")  # They decide whose view it is, and whether it counts.
 _recent_views = TTLCache[int, None](RECENT_VIEWS_MAX, RECENT_VIEW_SECONDS)  # By a hash of the post and the reader.
 
 
-def is_guest(request: HttpRequest) -> bool:
-    return settings.SESSION_COOKIE_NAME not in request.COOKIES and "HTTP_AUTHORIZATION" not in request.META
+def preferences_of(cookie: bytes, accept_language: bytes) -> Hashable | None:
+    """Return a guest's language and display choices for the cache's key, or None if the visitor may have a session."""
+    if not cookie and not accept_language:
+        return ()
+    if len(cookie) > COOKIE_BYTES_MAX:
+        return None
+    request = HttpRequest()
+    request.COOKIES = parse_cookie(cookie.decode(errors="replace"))
+    request.META["HTTP_ACCEPT_LANGUAGE"] = accept_language.decode("latin-1")
+    if settings.SESSION_COOKIE_NAME in request.COOKIES:
+        return None
+    return get_language_from_request(request), frozenset(choices_of(request).items())
 
 
 def share_with_guests(request: HttpRequest, response: ResponseT, *groups: str, view_of: int | None = None) -> ResponseT:
@@ -40,10 +52,10 @@ def share_with_guests(request: HttpRequest, response: ResponseT, *groups: str, v
 
     `view_of` is the id of a post, of which each hit counts a view.
     """
-    if not is_guest(request):
+    if settings.SESSION_COOKIE_NAME in request.COOKIES or "HTTP_AUTHORIZATION" in request.META:
         return response
     if view_of is not None:
-        response[VIEW_OF] = str(view_of)
+        response[ON_HIT] = str(view_of)  # `server.layers` makes `count_view` the cache's callback.
     return cacheable(response, *groups, own_changes.GROUP, is_personal=False)
 
 
@@ -57,17 +69,17 @@ def cached_for_guests(view: View) -> View:
     return show
 
 
-def count_view(scope: Scope, article_id: int) -> None:
+def count_view(scope: Scope, article_id: bytes) -> None:
     """Count a hit on a post's page as its view would. Call it in the event loop, which it does not block."""
     address, _ = scope["client"] or ("", 0)
     view = hash((article_id, address, *[header for header in scope["headers"] if header[0] in _VIEWER_HEADERS]))
-    if view in _recent_views:
+    if view in _recent_views or not article_id.isdigit():
         return
     _recent_views[view] = None
     request = HttpRequest()
     request.META = environ_of(scope, b"")
     request.user = AnonymousUser()
-    readers.reads(request, article_id)
+    readers.reads(request, int(article_id))
 
 
 def follow_names() -> None:

@@ -14,7 +14,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.forum.pages import list_items
 from board_web.forum.pages.guest_pages import LIST_GROUPS
-from board_web.gateway.caching.shared import Shared
+from board_web.forum.pages.member_cache import Shared
 from board_web.shared.clients import board
 from board_web.shared.clients.schemas import Article, PopularArticle, PopularList
 

@@ -9,7 +9,7 @@ from django.http import HttpRequest
 from servicekit.runtime import change_feed
 
 from board_web.accounts.models import User
-from board_web.gateway.caching.shared import Shared
+from board_web.forum.pages.member_cache import Shared
 from board_web.shared.clients import like_cache
 from board_web.shared.clients.schemas import Article, ThreadPage
 

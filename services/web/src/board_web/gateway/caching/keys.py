@@ -4,21 +4,15 @@ A key has everything about a request on which a cached response may depend. A re
 cache, so that nobody can store a response under a key that means something else to other callers (cache poisoning).
 """
 
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import NamedTuple
 
 from board_rules.reading.policy import audience_of
-from django.conf import settings
-from django.http import HttpRequest, parse_cookie
-from django.utils.translation import get_language_from_request
 from rest_framework.exceptions import AuthenticationFailed
 from servicekit.rest import identity, revocations, service_key
 from servicekit.serving.asgi import Scope
 
-from board_web.shared.ui.context import choices_of
-
 KEY_BYTES_MAX = 4096  # A list of a hundred ids takes half of this.
-COOKIE_BYTES_MAX = 4096
 _KEYED_HEADERS = (b"host", b"accept", b"accept-encoding", b"prefer")
 # A response that varies with any other header is not stored. `server.cors` removes Origin before a request comes here.
 VARY_ALLOWED = frozenset({*_KEYED_HEADERS, b"accept-language", b"authorization", b"cookie", b"origin"})
@@ -37,6 +31,8 @@ _BYPASSING_HEADERS = frozenset(
 _READ_HEADERS = VARY_ALLOWED | {b"connection", IF_NONE_MATCH}
 # The gateway drops the headers that Connection names, so a service would answer another request than the key describes.
 _PLAIN_CONNECTIONS = (b"", b"keep-alive", b"close")
+# Reduces the headers Cookie and Accept-Language to what a response may depend on. None makes the request bypass the cache.
+VariantOf = Callable[[bytes, bytes], Hashable | None]
 
 
 class Keys(NamedTuple):
@@ -49,14 +45,14 @@ class Keys(NamedTuple):
     member_id: int | None
 
 
-def keys_of(scope: Scope, headers: dict[bytes, bytes]) -> Keys | None:
+def keys_of(scope: Scope, headers: dict[bytes, bytes], variant_of: VariantOf) -> Keys | None:
     """Return the keys of a request with these headers, or None if it must bypass the cache."""
     if not _is_plain_get(scope, headers):
         return None
     texts = (scope["raw_path"], scope["query_string"], *[headers.get(name) for name in _KEYED_HEADERS])
     size = sum([len(text) for text in texts if text])
-    preferences = _preferences(headers.get(b"cookie", b""), headers.get(b"accept-language", b""))
-    if size > KEY_BYTES_MAX or preferences is None:
+    variant = variant_of(headers.get(b"cookie", b""), headers.get(b"accept-language", b""))
+    if size > KEY_BYTES_MAX or variant is None:
         return None
     try:
         caller = identity.caller_of_header(headers.get(b"authorization", b""))
@@ -68,7 +64,7 @@ def keys_of(scope: Scope, headers: dict[bytes, bytes]) -> Keys | None:
         return None
     audience = audience_of(caller)
     member_id = None if caller is None else caller.id
-    shared_key = (scope["scheme"], texts, preferences, audience)
+    shared_key = (scope["scheme"], texts, variant, audience)
     return Keys(shared_key, (shared_key, member_id), size, audience, member_id)
 
 
@@ -79,17 +75,3 @@ def _is_plain_get(scope: Scope, headers: dict[bytes, bytes]) -> bool:
     if len(set(read_names)) < len(read_names):
         return False
     return headers.get(b"connection", b"").lower() in _PLAIN_CONNECTIONS and b"*" not in headers.get(IF_NONE_MATCH, b"")
-
-
-def _preferences(cookie: bytes, accept_language: bytes) -> Hashable | None:
-    """Return the language and the display choices of a guest, or None for a visitor with a session, whose pages are their own."""
-    if not cookie and not accept_language:
-        return ()
-    if len(cookie) > COOKIE_BYTES_MAX:
-        return None
-    request = HttpRequest()
-    request.COOKIES = parse_cookie(cookie.decode(errors="replace"))
-    request.META["HTTP_ACCEPT_LANGUAGE"] = accept_language.decode("latin-1")
-    if settings.SESSION_COOKIE_NAME in request.COOKIES:
-        return None
-    return get_language_from_request(request), frozenset(choices_of(request).items())

@@ -6,7 +6,7 @@ It stores only the responses that a view has marked with `servicekit.rest.cachin
 
 import asyncio
 import time
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import lru_cache
 from http import HTTPStatus
@@ -18,10 +18,9 @@ from servicekit.telemetry.middleware import count_request
 
 from board_web.base.memoize import capacity
 from board_web.base.networks import network_of
-from board_web.forum.pages import guest_pages
 from board_web.gateway.caching import responses
 from board_web.gateway.caching.follower import follower
-from board_web.gateway.caching.keys import IF_NONE_MATCH, Keys, keys_of
+from board_web.gateway.caching.keys import IF_NONE_MATCH, Keys, VariantOf, keys_of
 from board_web.gateway.caching.statistics import HIT, MISS, statistics
 from board_web.gateway.caching.store import TTL_SECONDS, Entry, Epoch, store
 
@@ -35,8 +34,10 @@ ROUTE = "gateway:cache"  # The label of hits in the metrics of requests. One tha
 class ResponseCache:
     """Concurrent requests for a missing entry share one request to the service (request collapsing)."""
 
-    def __init__(self, application: Application) -> None:
+    def __init__(self, application: Application, *, variant_of: VariantOf, on_hit: Callable[[Scope, bytes], None]) -> None:
         self._application = application
+        self._variant_of = variant_of
+        self._on_hit = on_hit  # It runs in the event loop, so it must not block.
         self._waiting, self._waiting_max = 0, capacity(WAITING_MAX)
         # The requests under way that others may wait for, by key.
         self._fetches: dict[Hashable, asyncio.Event] = {}
@@ -46,7 +47,7 @@ class ResponseCache:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request_headers = dict(scope["headers"])
-        keys = keys_of(scope, request_headers) if store.is_active else None
+        keys = keys_of(scope, request_headers, self._variant_of) if store.is_active else None
         if keys is None:
             await self._application(scope, receive, lambda message: send(responses.without_directives(message)))
             return
@@ -58,7 +59,16 @@ class ResponseCache:
         if entry is None:
             await self._fetch(keys, scope, receive, send)
         else:
-            await _send_hit(entry, scope, request_headers, send)
+            await self._send_hit(entry, scope, request_headers, send)
+
+    async def _send_hit(self, entry: Entry, scope: Scope, request_headers: dict[bytes, bytes], send: Send) -> None:
+        response: responses.CachedResponse = entry.value
+        if response.on_hit_argument is not None:
+            self._on_hit(scope, response.on_hit_argument)
+        statistics.count(HIT)
+        count_request("GET", HTTPStatus.OK, ROUTE)
+        await send(responses.start_of_hit(response, entry.epoch.headers if entry.epoch else [], request_headers))
+        await send({"type": "http.response.body", "body": response.body})
 
     async def _find(self, keys: Keys) -> Entry | None:
         """Return the caller's entry. If it is missing and another request is fetching it, wait for that one."""
@@ -106,24 +116,23 @@ class ResponseCache:
             end_fetch()
 
     def _store(self, keys: Keys, client: Hashable, requested_at: float, start: Message, body: bytes) -> None:
-        directives = responses.directives_of(start)
+        response = responses.to_cache(start, body)
         # All guests are one caller, so their response is shared even if it is personal.
-        is_shared = directives is not None and (keys.member_id is None or not directives.is_personal)
+        is_shared = response is not None and (keys.member_id is None or not response.is_personal)
         if is_shared:
             self._shared_keys[hash(keys.shared)] = None
         else:
             self._shared_keys.pop(hash(keys.shared), None)
             store.discard(keys.shared)  # An entry that waits for its epoch must not return after the service has said otherwise.
         store.discard(keys.personal)
-        if directives is None:
+        if response is None:
             return
         statistics.count(MISS)
         if start["status"] == HTTPStatus.NOT_MODIFIED:
             return
-        epoch = None if directives.epoch is None else self._confirm((keys.audience, directives.epoch), requested_at, start)
-        response = responses.to_cache(start, body, directives)
+        epoch = None if response.epoch is None else self._confirm((keys.audience, response.epoch), requested_at, start)
         entry = Entry(
-            response, keys.size + response.size, directives.groups, requested_at, client, epoch, is_personal=not is_shared
+            response, keys.size + response.size, response.groups, requested_at, client, epoch, is_personal=not is_shared
         )
         store.put(keys.shared if is_shared else keys.personal, entry)
 
@@ -161,13 +170,3 @@ def _client_of(scope: Scope, keys: Keys) -> Hashable:
 @lru_cache(ADDRESSES_MAX)
 def _network_name(address: str) -> str:  # Parsing the address would cost more than storing the response.
     return str(network_of(address))
-
-
-async def _send_hit(entry: Entry, scope: Scope, request_headers: dict[bytes, bytes], send: Send) -> None:
-    response: responses.CachedResponse = entry.value
-    if response.viewed_article_id is not None:
-        guest_pages.count_view(scope, response.viewed_article_id)
-    statistics.count(HIT)
-    count_request("GET", HTTPStatus.OK, ROUTE)
-    await send(responses.start_of_hit(response, entry.epoch.headers if entry.epoch else [], request_headers))
-    await send({"type": "http.response.body", "body": response.body})

@@ -8,12 +8,12 @@ from servicekit import correlation
 from servicekit.rest import caching
 from servicekit.serving.asgi import Message, Send
 
-from board_web.forum.pages import guest_pages
 from board_web.gateway.caching.keys import VARY_ALLOWED
 
 Headers = list[tuple[bytes, bytes]]
-_CONTROL, _GROUPS, _EPOCH, _VIEW_OF = _DIRECTIVES = tuple(
-    name.lower().encode() for name in (caching.CONTROL, caching.GROUPS, caching.EPOCH, guest_pages.VIEW_OF)
+ON_HIT = "Gateway-Cache-On-Hit"  # A directive for web's own views. Each hit passes its value to the cache's `on_hit` callback.
+_CONTROL, _GROUPS, _EPOCH, _ON_HIT = _DIRECTIVES = tuple(
+    name.lower().encode() for name in (caching.CONTROL, caching.GROUPS, caching.EPOCH, ON_HIT)
 )
 _CORRELATION = correlation.HEADER.lower().encode()
 _ABOUT_SERVICE = b"x-projection-"  # These headers give a read model's lag, which a long-lived entry takes from its epoch.
@@ -21,39 +21,39 @@ _HIT = (b"cache-status", b"board; hit")  # RFC 9211.
 
 
 @dataclass(frozen=True, slots=True)
-class Directives:
-    """What a view has said about its response. `viewed_article_id` names the post whose view each hit counts."""
+class CachedResponse:
+    """The headers and the body that are the same for each hit, and the view's directives."""
 
+    headers: Headers
+    body: bytes
     is_personal: bool
     groups: list[str]
     epoch: bytes | None
-    viewed_article_id: int | None
-
-
-@dataclass(frozen=True, slots=True)
-class CachedResponse:
-    headers: Headers
-    body: bytes
-    viewed_article_id: int | None
+    on_hit_argument: bytes | None
 
     @property
     def size(self) -> int:
         return len(self.body) + sum(len(name) + len(value) for name, value in self.headers)
 
 
-def directives_of(start: Message) -> Directives | None:
-    """Return the directives of the message that starts a response, or None if it is not cacheable."""
+def to_cache(start: Message, body: bytes) -> CachedResponse | None:
+    """Return what to keep of the response that begins with the message `start`, or None if it is not cacheable."""
     headers = dict(start["headers"])
     if start["status"] not in (HTTPStatus.OK, HTTPStatus.NOT_MODIFIED) or _CONTROL not in headers or b"set-cookie" in headers:
         return None
     varies_with = [name.strip() for key, value in start["headers"] if key == b"vary" for name in value.lower().split(b",")]
     if not VARY_ALLOWED.issuperset(varies_with):
         return None
-    return Directives(
+    kept = [header for header in without_directives(start)["headers"] if header[0] != _CORRELATION]
+    if _EPOCH in headers:
+        kept = [header for header in kept if not header[0].startswith(_ABOUT_SERVICE)]
+    return CachedResponse(
+        headers=kept,
+        body=body,
         is_personal=headers[_CONTROL] != caching.SHARED.encode(),
         groups=headers.get(_GROUPS, b"").decode("latin-1").split(),
         epoch=headers.get(_EPOCH),
-        viewed_article_id=int(headers[_VIEW_OF]) if headers.get(_VIEW_OF, b"").isdigit() else None,
+        on_hit_argument=headers.get(_ON_HIT),
     )
 
 
@@ -66,14 +66,6 @@ def without_directives(message: Message) -> Message:
 
 def about_service(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
     return [header for header in headers if header[0].startswith(_ABOUT_SERVICE)]
-
-
-def to_cache(start: Message, body: bytes, directives: Directives) -> CachedResponse:
-    """Keep the body, and the headers that are the same for each hit."""
-    headers = [header for header in without_directives(start)["headers"] if header[0] != _CORRELATION]
-    if directives.epoch is not None:
-        headers = [header for header in headers if not header[0].startswith(_ABOUT_SERVICE)]
-    return CachedResponse(headers, body, directives.viewed_article_id)
 
 
 def start_of_hit(response: CachedResponse, epoch_headers: Headers, request_headers: dict[bytes, bytes]) -> Message:

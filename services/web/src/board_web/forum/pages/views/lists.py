@@ -27,9 +27,9 @@ from board_web.forum.members.visibility import is_visible
 from board_web.forum.moderation.blocks import ids_blocked_by
 from board_web.forum.pages import list_items, points, rankings
 from board_web.forum.pages.guest_pages import LIST_GROUPS, cached_for_guests
+from board_web.forum.pages.member_cache import Shared
 from board_web.forum.pages.paging import Place
 from board_web.forum.pages.read_counts import add_views
-from board_web.gateway.caching.shared import Shared
 from board_web.shared.clients import board
 from board_web.shared.clients.http import part, part_or_none
 from board_web.shared.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, PopularList

@@ -13,7 +13,7 @@ from board_services import BoardServices
 from board_web.accounts.models import User
 from board_web.club.personal import leaving
 from board_web.forum.counting.reading import readers
-from board_web.gateway.caching import shared
+from board_web.forum.pages import member_cache
 from board_web.gateway.caching.follower import follower
 from board_web.shared.clients import comment_cache
 from board_web.shared.clients.http import Response
@@ -101,12 +101,12 @@ def test_one_request_renews_an_old_entry_while_the_others_still_use_it(
 ) -> None:
     minji = User.objects.get(id=join("minji").id)
 
-    def access() -> shared.Shared[str]:
-        return shared.Shared(rf.get("/"), minji, "key", groups=[])
+    def access() -> member_cache.Shared[str]:
+        return member_cache.Shared(rf.get("/"), minji, "key", groups=[])
 
     access().put("old")
     assert access().get() == "old"
-    monkeypatch.setattr(shared, "RENEW_SECONDS", 0)
+    monkeypatch.setattr(member_cache, "RENEW_SECONDS", 0)
     renewing = access()
     assert (renewing.get(), access().get(), access().get()) == (None, "old", "old")
     renewing.put("new")

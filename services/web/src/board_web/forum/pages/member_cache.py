@@ -1,4 +1,4 @@
-"""Keeps what all readers share in the store, so that a member's request only has to add the member's own marks.
+"""Keeps what all readers share in web's cache, so that a member's request only has to add the member's own marks.
 
 Guests do not use it. Their whole responses are cached, and one that was made from an entry here could get twice as old.
 """
