@@ -26,15 +26,15 @@ Environ = dict[str, Any]
 @pytest.fixture
 def web_cache(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     from board_web.forum.pages import guest_pages, member_cache
-    from board_web.gateway.caching import follower, store
+    from board_web.gateway.caching import feed_follower, store
 
     settings.VALKEY_URL, settings.RESPONSE_CACHE = server.url, True
-    for module, name in ((store, "TTL_SECONDS"), (follower, "TIMEOUT_SECONDS"), (changes, "TIMEOUT_SECONDS")):
+    for module, name in ((store, "TTL_SECONDS"), (feed_follower, "TIMEOUT_SECONDS"), (changes, "TIMEOUT_SECONDS")):
         monkeypatch.setattr(module, name, FOREVER_SECONDS)
     monkeypatch.setattr(member_cache, "RENEW_SECONDS", FOREVER_SECONDS)
     monkeypatch.setattr(store, "SETTLE_SECONDS", 0)
     monkeypatch.setattr(changes.changes, "_breaker", changes.Changes()._breaker)  # An earlier test may have opened it.
-    monkeypatch.setattr(follower.follower, "_watchers", [])
+    monkeypatch.setattr(feed_follower.follower, "_watchers", [])
     guest_pages.follow_names()
     guest_pages._recent_views.clear()
     uncached = ClientHandler.__call__
@@ -53,7 +53,7 @@ def is_hit(response: HttpResponse) -> bool:
 @contextmanager
 def _following() -> Iterator[asyncio.AbstractEventLoop]:
     """Read the feed in the event loop of another thread, as a process of web does beside the threads of its views."""
-    from board_web.gateway.caching.follower import follower
+    from board_web.gateway.caching.feed_follower import follower
     from board_web.shared.live.feed import Feed
 
     loop = asyncio.new_event_loop()
@@ -80,7 +80,7 @@ def _respond(loop: asyncio.AbstractEventLoop, environ: Environ, ask_django: Call
     Django runs in the test's thread, so that the test can capture its queries.
     """
     from board_web.forum.pages import guest_pages
-    from board_web.gateway.caching.layer import ResponseCache
+    from board_web.gateway.caching.response_cache import ResponseCache
 
     missed, fresh, messages = Future(), Future(), []
 

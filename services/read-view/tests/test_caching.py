@@ -1,4 +1,4 @@
-"""Which responses read-view lets the gateway cache, who may share them, and with which groups and epoch."""
+"""Which responses read-view lets the gateway cache, who may share them, and with which groups and lease."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ from redis import Redis
 from service_suite import client_of
 from servicekit.outbox.watermarks import Watermarks
 from servicekit.projections import reads
-from servicekit.rest.caching import CONTROL, EPOCH, GROUPS
+from servicekit.rest.caching import CONTROL, GROUPS, LEASE
 from servicekit.runtime.valkey_names import CHANGES_CHANNEL
 
 __all__ = ["notes", "reading"]
@@ -37,10 +37,10 @@ def post(feed: Feed, store: Any, owners: FakeOwners, monkeypatch: pytest.MonkeyP
 
 
 def directives(path: str, client: Client | None = None) -> tuple[str | None, bool]:
-    """Return who may share the response, or None if it is not cacheable, and whether it has an epoch."""
+    """Return who may share the response, or None if it is not cacheable, and whether it has a lease."""
     response = (client or Client()).get(path)
     assert response.status_code == 200
-    return response.get(CONTROL), EPOCH in response
+    return response.get(CONTROL), LEASE in response
 
 
 def fall_behind(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -87,7 +87,7 @@ def test_post_is_personal_only_for_members_and_only_if_it_has_likes(post: Histor
     assert directives(POST, client_of(7)) == directives(POST, client_of(8)) == ("personal", True)
 
 
-def test_post_for_which_the_owner_was_asked_has_no_epoch(
+def test_post_for_which_the_owner_was_asked_has_no_lease(
     post: History, client: Redis, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     post.update()
@@ -109,7 +109,7 @@ def test_post_that_a_failure_left_incomplete_is_not_cached(
     assert directives(POST) == (None, False)
 
 
-def test_post_of_an_older_releases_projection_has_no_epoch(client: Redis) -> None:
+def test_post_of_an_older_releases_projection_has_no_lease(client: Redis) -> None:
     for key in client.keys(f"read_view:{SHAPE}.1:*"):
         client.rename(key, key.replace(f":{SHAPE}.1:", f":{SHAPE - 1}.1:"))
     client.set("read_view:live", f"{SHAPE - 1}.1")
@@ -117,17 +117,17 @@ def test_post_of_an_older_releases_projection_has_no_epoch(client: Redis) -> Non
 
 
 @pytest.mark.usefixtures("notes")
-def test_epoch_changes_with_the_scope_and_the_eviction_and_reveals_neither(
+def test_lease_changes_with_the_scope_and_the_eviction_and_reveals_neither(
     reading: Reading, client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(lag, "_watermarks", Watermarks())
     Watermarks().store("article", reads.now_ms() / 1000)
-    epochs = [Client().get(POST)[EPOCH]]
-    assert Client().get(POST)[EPOCH] == epochs[0]
+    leases = [Client().get(POST)[LEASE]]
+    assert Client().get(POST)[LEASE] == leases[0]
     for _ in range(2):  # The second call changes only the policy's revision, as the move of a post does.
         reading.set(boards={1: "everybody", 2: "staff"}, posts={100: 1})
-        epochs.append(Client().get(POST)[EPOCH])
+        leases.append(Client().get(POST)[LEASE])
     client.set(f"read_view:{SHAPE}.1:cutoff:article", "50:0")
-    epochs.append(Client().get(POST)[EPOCH])
-    assert len(set(epochs)) == 4
-    assert {len(bytes.fromhex(epoch.removeprefix("read_view:"))) for epoch in epochs} == {caching.EPOCH_BYTES}
+    leases.append(Client().get(POST)[LEASE])
+    assert len(set(leases)) == 4
+    assert {len(bytes.fromhex(lease.removeprefix("read_view:"))) for lease in leases} == {caching.LEASE_BYTES}

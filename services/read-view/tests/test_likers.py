@@ -28,7 +28,7 @@ from servicekit.projections import comparing
 from servicekit.projections.eviction import EvictingStore
 from servicekit.projections.projecting import configured_projection
 from servicekit.projections.store import Change, ProjectionStore
-from servicekit.rest.caching import CONTROL, EPOCH
+from servicekit.rest.caching import CONTROL, LEASE
 from waiting import wait_until
 
 ENTRIES = f"read_view:{SHAPE}.1:entries:article:100"
@@ -107,7 +107,7 @@ def test_like_shows_before_its_event_and_no_member_gets_a_shared_response(post: 
     for version in (1, 0):  # A late note of an earlier version changes nothing.
         like_versions.changes.send("EVAL", like_versions._RAISE, 1, like_versions.key_of(100), version, 15)
     own, other = client_of(7001).get("/v1/articles/100", headers=headers), client_of(7002).get("/v1/articles/100")
-    assert [(response.json()["liked"], response[CONTROL], EPOCH in response) for response in (own, other)] == [
+    assert [(response.json()["liked"], response[CONTROL], LEASE in response) for response in (own, other)] == [
         (True, "personal", False),
         (False, "personal", False),
     ]

@@ -14,7 +14,7 @@ from board_rules.reading.policy import EVERYBODY, Policy
 from board_web.accounts import revoking
 from board_web.club.staff import health_notes
 from board_web.forum.counting import reading, valkey, writing
-from board_web.gateway.caching.follower import Follower
+from board_web.gateway.caching.feed_follower import Follower
 from board_web.gateway.caching.store import store as cache_store
 from board_web.kafka.console import board_backend, snapshots
 from board_web.shared.live.feed import Feed

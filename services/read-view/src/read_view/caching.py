@@ -13,8 +13,8 @@ from servicekit.runtime import change_feed
 from read_view.projection import ARTICLE, USER
 from read_view.results import PROJECTION, Result, Reuse
 
-EPOCHS_MAX = 16  # Each audience has one epoch at a time.
-EPOCH_BYTES = 8
+LEASES_MAX = 16  # Each audience has one lease at a time.
+LEASE_BYTES = 8
 
 
 def offer_list(response: HttpResponse, result: Result) -> HttpResponse:
@@ -35,14 +35,14 @@ def offer_article(response: HttpResponse, result: Result, scope: Scope) -> HttpR
         change_feed.of_document(settings.SERVICE, USER, result.body["writer_id"]),
         change_feed.of_subject(result.body["id"]),  # A member's own like shows before its event arrives.
     )
-    epoch = None
+    lease = None
     if result.reuse is Reuse.UNTIL_CHANGED:
-        epoch = _epoch(settings.SERVICE, scope.cache_key, result.provenance.evicted_below)
-    return cacheable(response, *groups, is_personal=result.is_personal, epoch=epoch)
+        lease = _lease_name(settings.SERVICE, scope.cache_key, result.provenance.evicted_below)
+    return cacheable(response, *groups, is_personal=result.is_personal, lease=lease)
 
 
-@lru_cache(EPOCHS_MAX)
-def _epoch(service: str, scope_key: str, evicted_below: int | None) -> str:
+@lru_cache(LEASES_MAX)
+def _lease_name(service: str, scope_key: str, evicted_below: int | None) -> str:
     """Name what a response depends on besides its groups. It is a checksum, so that the header reveals neither value."""
-    checksum = hashlib.blake2b(f"{scope_key} {evicted_below}".encode(), digest_size=EPOCH_BYTES)
+    checksum = hashlib.blake2b(f"{scope_key} {evicted_below}".encode(), digest_size=LEASE_BYTES)
     return f"{service}:{checksum.hexdigest()}"

@@ -12,7 +12,8 @@ from django.http import HttpRequest, HttpResponseBase
 # No shared cache may store such a response, and a browser must revalidate its copy. Without any Cache-Control, a cache chooses a
 # lifetime by itself (RFC 9111, 4.2.2), also for redirects and errors.
 DEFAULT_CACHE_CONTROL = "private, no-cache"
-CONTROL, GROUPS, EPOCH = "Gateway-Cache-Control", "Gateway-Cache-Groups", "Gateway-Cache-Epoch"
+# Web and the services may be of different releases during a rolling upgrade, so the names of these headers must stay.
+CONTROL, GROUPS, LEASE = "Gateway-Cache-Control", "Gateway-Cache-Groups", "Gateway-Cache-Epoch"
 SHARED, PERSONAL = "shared", "personal"  # The values of CONTROL.
 ResponseT = TypeVar("ResponseT", bound=HttpResponseBase)
 
@@ -29,18 +30,18 @@ class CacheControlMiddleware:
         return response
 
 
-def cacheable(response: ResponseT, *groups: str, is_personal: bool, epoch: str | None = None) -> ResponseT:
+def cacheable(response: ResponseT, *groups: str, is_personal: bool, lease: str | None = None) -> ResponseT:
     """Let the gateway reuse a 200 response for one second, or until one of the groups changes. Return the response.
 
     `servicekit.runtime.change_feed` names the groups. A response is shared within its caller's audience: guests, members or
     staff. It must be `is_personal` if any other caller of that audience would get something else, including a refusal.
 
-    `epoch` is for a response whose groups cannot miss a change, like those of a projection. It names everything else that the
-    response depends on. Such a response is reused for up to a minute, but only while the service has sent some response with
-    the same epoch within the last second.
+    `lease` is for a response whose groups cannot miss a change, like those of a projection. It names everything else that the
+    response depends on. Such a response is reused for up to a minute, as long as its lease holds. Each response of the service
+    that names the same lease renews it for a second.
     """
     response[CONTROL] = PERSONAL if is_personal else SHARED
     response[GROUPS] = " ".join(groups)
-    if epoch is not None:
-        response[EPOCH] = epoch
+    if lease is not None:
+        response[LEASE] = lease
     return response

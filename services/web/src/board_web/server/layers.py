@@ -20,8 +20,8 @@ from board_web.base.request_threads import RequestThreads
 from board_web.forum.pages import guest_pages
 from board_web.forum.pictures.receiving import Uploads
 from board_web.forum.visits.recording import visits
-from board_web.gateway.caching.follower import follower
-from board_web.gateway.caching.layer import ResponseCache
+from board_web.gateway.caching.feed_follower import follower
+from board_web.gateway.caching.response_cache import ResponseCache
 from board_web.gateway.routing.forwarding import Gateway
 from board_web.server.cors import CrossOrigin
 from board_web.server.debug_guard import RefuseProxies

@@ -13,7 +13,7 @@ from board_web.accounts import profiles, renaming
 from board_web.accounts.models import User
 from board_web.base import own_changes
 from board_web.gateway.caching import store
-from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.feed_follower import follower
 from servicekit.outbox.changes import changes
 from web_cache import is_hit
 

@@ -14,7 +14,7 @@ from board_web.accounts.models import User
 from board_web.club.personal import leaving
 from board_web.forum.counting.reading import readers
 from board_web.forum.pages import member_cache
-from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.feed_follower import follower
 from board_web.shared.clients import comment_cache
 from board_web.shared.clients.http import Response
 from cachetools import LRUCache

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 from board_web.gateway.caching import store as module
-from board_web.gateway.caching.store import ENTRY_BYTES, EPOCH_TTL_SECONDS, SETTLE_SECONDS, TTL_SECONDS, Entry, Epoch, Store
+from board_web.gateway.caching.store import ENTRY_BYTES, LEASED_TTL_SECONDS, SETTLE_SECONDS, TTL_SECONDS, Entry, Lease, Store
 from servicekit.runtime.change_feed import EVERYTHING
 
 ROOM = 32  # The store has room for this many empty entries.
@@ -33,8 +33,8 @@ def store(clock):
     return store
 
 
-def entry(requested_at, *groups, client="mina", size=0, epoch=None):
-    return Entry("value", size, groups, requested_at, client, epoch)
+def entry(requested_at, *groups, client="mina", size=0, lease=None):
+    return Entry("value", size, groups, requested_at, client, lease)
 
 
 def test_a_change_removes_the_entries_of_its_groups_from_memory(store, clock):
@@ -54,37 +54,37 @@ def test_a_response_that_was_requested_before_a_change_is_not_stored(store, cloc
     assert [key for key in ("early", "unrelated", "late") if store.get(key)] == ["unrelated", "late"]
 
 
-def test_a_slow_response_is_not_stored_although_its_change_is_forgotten_and_its_epoch_holds(store, clock):
+def test_a_slow_response_is_not_stored_although_its_change_is_forgotten_and_its_lease_holds(store, clock):
     before = clock()
     store.invalidate(["a"])
     clock.now += TTL_SECONDS
     store.invalidate(["b"])
-    store.put("slow", entry(before, "a", epoch=Epoch(confirmed_at=clock())))
+    store.put("slow", entry(before, "a", lease=Lease(renewed_at=clock())))
     assert store.get("slow") is None
 
 
-def test_an_entry_lives_for_a_second_unless_its_epoch_is_confirmed(store, clock):
-    epoch = Epoch(confirmed_at=clock())
+def test_an_entry_lives_for_a_second_unless_its_lease_is_renewed(store, clock):
+    lease = Lease(renewed_at=clock())
     store.put("short", entry(clock()))
-    store.put("long", entry(clock(), epoch=epoch))
+    store.put("long", entry(clock(), lease=lease))
     clock.now += TTL_SECONDS
     assert store.get("short") is None and store.get("long") is None
     store.drop_expired()
-    epoch.confirmed_at = clock()
+    lease.renewed_at = clock()
     assert store.get("long") is not None and len(store) == 1
-    clock.now += EPOCH_TTL_SECONDS
-    epoch.confirmed_at = clock()
+    clock.now += LEASED_TTL_SECONDS
+    lease.renewed_at = clock()
     assert store.get("long") is None
     store.drop_expired()
     assert (len(store), store.size) == (0, 0)
 
 
 def test_entries_that_were_stored_together_end_at_different_times(store, clock):
-    epoch = Epoch()
+    lease = Lease()
     for key in range(ROOM):
-        store.put(key, entry(clock(), epoch=epoch))
+        store.put(key, entry(clock(), lease=lease))
     left = set()
-    for _ in range(int(EPOCH_TTL_SECONDS)):
+    for _ in range(int(LEASED_TTL_SECONDS)):
         clock.now += 1
         store.drop_expired()
         left.add(len(store))

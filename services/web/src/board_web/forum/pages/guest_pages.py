@@ -20,7 +20,7 @@ from servicekit.serving.asgi import Scope, environ_of
 from board_web.accounts.selectors import forget_names
 from board_web.base import own_changes
 from board_web.forum.counting.reading import readers
-from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.feed_follower import follower
 from board_web.gateway.caching.responses import ON_HIT
 from board_web.shared.ui.context import choices_of
 

@@ -12,7 +12,7 @@ from typing import Generic, TypeVar
 from django.http import HttpRequest
 
 from board_web.accounts.models import User
-from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.feed_follower import follower
 from board_web.gateway.caching.keys import NO_CACHE_HEADERS
 from board_web.gateway.caching.store import TTL_SECONDS, Entry, store
 from board_web.shared.clients import reader

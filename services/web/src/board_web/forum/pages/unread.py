@@ -22,7 +22,7 @@ from servicekit.runtime import change_feed
 
 from board_web.accounts.models import User
 from board_web.forum.visits.recording import visits
-from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.feed_follower import follower
 from board_web.shared.clients.board import SHORT_VIEW
 from board_web.shared.clients.http import Refused, ask
 

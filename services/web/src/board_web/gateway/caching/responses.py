@@ -12,11 +12,11 @@ from board_web.gateway.caching.keys import VARY_ALLOWED
 
 Headers = list[tuple[bytes, bytes]]
 ON_HIT = "Gateway-Cache-On-Hit"  # A directive for web's own views. Each hit passes its value to the cache's `on_hit` callback.
-_CONTROL, _GROUPS, _EPOCH, _ON_HIT = _DIRECTIVES = tuple(
-    name.lower().encode() for name in (caching.CONTROL, caching.GROUPS, caching.EPOCH, ON_HIT)
+_CONTROL, _GROUPS, _LEASE, _ON_HIT = _DIRECTIVES = tuple(
+    name.lower().encode() for name in (caching.CONTROL, caching.GROUPS, caching.LEASE, ON_HIT)
 )
 _CORRELATION = correlation.HEADER.lower().encode()
-_ABOUT_SERVICE = b"x-projection-"  # These headers give a read model's lag, which a long-lived entry takes from its epoch.
+_ABOUT_SERVICE = b"x-projection-"  # These headers give a read model's lag, which a long-lived entry takes from its lease.
 _HIT = (b"cache-status", b"board; hit")  # RFC 9211.
 
 
@@ -28,7 +28,7 @@ class CachedResponse:
     body: bytes
     is_personal: bool
     groups: list[str]
-    epoch: bytes | None
+    lease: bytes | None
     on_hit_argument: bytes | None
 
     @property
@@ -45,14 +45,14 @@ def to_cache(start: Message, body: bytes) -> CachedResponse | None:
     if not VARY_ALLOWED.issuperset(varies_with):
         return None
     kept = [header for header in without_directives(start)["headers"] if header[0] != _CORRELATION]
-    if _EPOCH in headers:
+    if _LEASE in headers:
         kept = [header for header in kept if not header[0].startswith(_ABOUT_SERVICE)]
     return CachedResponse(
         headers=kept,
         body=body,
         is_personal=headers[_CONTROL] != caching.SHARED.encode(),
         groups=headers.get(_GROUPS, b"").decode("latin-1").split(),
-        epoch=headers.get(_EPOCH),
+        lease=headers.get(_LEASE),
         on_hit_argument=headers.get(_ON_HIT),
     )
 
@@ -68,10 +68,10 @@ def about_service(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
     return [header for header in headers if header[0].startswith(_ABOUT_SERVICE)]
 
 
-def start_of_hit(response: CachedResponse, epoch_headers: Headers, request_headers: dict[bytes, bytes]) -> Message:
+def start_of_hit(response: CachedResponse, lease_headers: Headers, request_headers: dict[bytes, bytes]) -> Message:
     """Return the message that starts the response to one request."""
     correlation_id = correlation.valid_or_new_id(request_headers.get(_CORRELATION, b"").decode("latin-1"))
-    headers = [*response.headers, *epoch_headers, (_CORRELATION, correlation_id.encode()), _HIT]
+    headers = [*response.headers, *lease_headers, (_CORRELATION, correlation_id.encode()), _HIT]
     return {"type": "http.response.start", "status": HTTPStatus.OK, "headers": headers}
 
 

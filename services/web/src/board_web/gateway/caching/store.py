@@ -1,7 +1,7 @@
 """The entries of web's cache, and the one rule by which they end.
 
 An entry is dropped as soon as the feed of changes names one of its groups. Since the feed can lack a change, an entry also needs
-a response that was requested within the last TTL_SECONDS: its own, or another one of the same `Epoch`.
+a response that was requested within the last TTL_SECONDS: its own, or another one that has renewed its `Lease`.
 
 All times are monotonic, and an entry's age counts from when its request was sent. So a change that arrives while a response is
 still on its way keeps that response out.
@@ -21,7 +21,7 @@ from servicekit.runtime.change_feed import EVERYTHING
 from board_web.base.memoize import capacity
 
 TTL_SECONDS = 1.0
-EPOCH_TTL_SECONDS = 60.0  # The longest life of an entry with an epoch.
+LEASED_TTL_SECONDS = 60.0  # The longest life of an entry with a lease.
 # After everything has changed, nothing is stored for this long, because the services need a moment to load a new reading policy.
 SETTLE_SECONDS = 1.0
 BYTES_MAX = 32 << 20
@@ -32,16 +32,16 @@ RECENT_GROUPS_MAX = 20_000  # If more groups than this change within TTL_SECONDS
 
 
 @dataclass(slots=True)
-class Epoch:
-    """A state of a service that many entries depend on. Each of its responses confirms that the state still holds."""
+class Lease:
+    """A service's promise that a state on which many entries depend still holds. Each response that names it renews it."""
 
-    confirmed_at: float = -math.inf
+    renewed_at: float = -math.inf
     headers: list[tuple[bytes, bytes]] = field(default_factory=list)  # What the newest response says about the service.
 
 
 def _jittered_ttl() -> float:
     """Return a random lifetime, so that entries which were stored together do not expire together (cache stampede)."""
-    return random.uniform(EPOCH_TTL_SECONDS / 2, EPOCH_TTL_SECONDS)
+    return random.uniform(LEASED_TTL_SECONDS / 2, LEASED_TTL_SECONDS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,9 +53,9 @@ class Entry:
     groups: Collection[str]
     requested_at: float
     client: Hashable
-    epoch: Epoch | None = None
+    lease: Lease | None = None
     is_personal: bool = False
-    ttl_with_epoch: float = field(default_factory=_jittered_ttl)
+    ttl_with_lease: float = field(default_factory=_jittered_ttl)
 
     @property
     def account(self) -> tuple[Hashable, bool]:
@@ -64,13 +64,13 @@ class Entry:
 
     def is_fresh(self, now: float) -> bool:
         age = now - self.requested_at
-        if self.epoch is None:
+        if self.lease is None:
             return age < TTL_SECONDS
-        return age < self.ttl_with_epoch and now - self.epoch.confirmed_at < TTL_SECONDS
+        return age < self.ttl_with_lease and now - self.lease.renewed_at < TTL_SECONDS
 
     def has_expired(self, now: float) -> bool:
-        """Return whether the entry can never be fresh again. One with an epoch may only be waiting for a confirmation."""
-        return now - self.requested_at >= (TTL_SECONDS if self.epoch is None else self.ttl_with_epoch)
+        """Return whether the entry can never be fresh again. One with a lease may only be waiting for a renewal."""
+        return now - self.requested_at >= (TTL_SECONDS if self.lease is None else self.ttl_with_lease)
 
 
 @dataclass(slots=True)

@@ -101,7 +101,7 @@ class Viewer:
 
 
 class Cache(Protocol):
-    """What the feed needs of web's cache. `board_web.gateway.caching.follower` explains the methods."""
+    """What the feed needs of web's cache. `board_web.gateway.caching.feed_follower` explains the methods."""
 
     async def run(self, subscription: PubSub) -> None: ...
 

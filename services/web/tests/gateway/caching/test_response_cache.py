@@ -14,10 +14,9 @@ from typing import NamedTuple
 import pytest
 from board_web.accounts import keys as token_keys
 from board_web.forum.pages import guest_pages
-from board_web.gateway.caching import follower as follower_module
-from board_web.gateway.caching import layer
+from board_web.gateway.caching import feed_follower, response_cache
 from board_web.gateway.caching import store as store_module
-from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.feed_follower import follower
 from board_web.gateway.caching.responses import ON_HIT
 from board_web.gateway.caching.statistics import Counts, Statistics
 from board_web.gateway.caching.store import store
@@ -56,7 +55,9 @@ class Service:
         self.groups, self.options = [POST], {"is_personal": False}
         self.may_answer = asyncio.Event()
         self.may_answer.set()
-        self.cache = layer.ResponseCache(self._answer, variant_of=guest_pages.preferences_of, on_hit=guest_pages.count_view)
+        self.cache = response_cache.ResponseCache(
+            self._answer, variant_of=guest_pages.preferences_of, on_hit=guest_pages.count_view
+        )
 
     async def _answer(self, scope, receive, send):
         self.requests += 1
@@ -100,8 +101,8 @@ def play(server, settings, monkeypatch):
     settings.VALKEY_URL = server.url
     monkeypatch.setattr(store_module, "TTL_SECONDS", 600)
     monkeypatch.setattr(store_module, "SETTLE_SECONDS", 0)
-    monkeypatch.setattr(layer, "TTL_SECONDS", 600)
-    monkeypatch.setattr(follower_module, "TIMEOUT_SECONDS", 600)
+    monkeypatch.setattr(response_cache, "TTL_SECONDS", 600)
+    monkeypatch.setattr(feed_follower, "TIMEOUT_SECONDS", 600)
     monkeypatch.setattr(feed_module, "RETRY_SECONDS", 0.01)
     monkeypatch.setattr("servicekit.outbox.changes.TIMEOUT_SECONDS", 30)
     monkeypatch.setattr(revocations, "known", revocations.Revocations())
@@ -119,7 +120,7 @@ def play(server, settings, monkeypatch):
 
 
 def test_a_hit_repeats_the_response_without_the_directives_and_with_its_own_correlation_id(play, monkeypatch):
-    monkeypatch.setattr(layer, "statistics", Statistics())
+    monkeypatch.setattr(response_cache, "statistics", Statistics())
 
     async def scenario(service):
         service.headers["X-Correlation-Id"] = "first"
@@ -127,7 +128,7 @@ def test_a_hit_repeats_the_response_without_the_directives_and_with_its_own_corr
         assert hit == Answer(200, miss.headers | {"x-correlation-id": "second", "cache-status": "board; hit"}, b"1")
         bypass = await service.get(("cache-control", "no-cache"))
         assert not [name for answer in (miss, bypass) for name in answer.headers if name.startswith(("gateway-", "cache-status"))]
-        assert layer.statistics.recent() == Counts(hits=1, misses=1)
+        assert response_cache.statistics.recent() == Counts(hits=1, misses=1)
 
     play(scenario)
 
@@ -333,13 +334,13 @@ def test_clients_that_poll_with_an_etag_fill_the_cache(play):
     play(scenario)
 
 
-def test_only_its_own_audience_confirms_an_epoch_and_renews_the_lag_of_its_entries(play):
+def test_only_its_own_audience_renews_a_lease_and_the_lag_of_its_entries(play):
     async def scenario(service):
-        service.options, service.headers = {"is_personal": False, "epoch": "all"}, {"X-Projection-Lag-Ms": "1"}
+        service.options, service.headers = {"is_personal": False, "lease": "all"}, {"X-Projection-Lag-Ms": "1"}
         await service.warm()
         await service.warm(query="refused later")
-        for epoch in service.cache._epochs.values():
-            epoch.confirmed_at -= 601
+        for lease in service.cache._leases.values():
+            lease.renewed_at -= 601
         await service.get(token(1))
         service.status = 401
         assert (await service.get(query="refused later")).status == 401
@@ -353,7 +354,7 @@ def test_only_its_own_audience_confirms_an_epoch_and_renews_the_lag_of_its_entri
 
 
 def test_concurrent_requests_share_a_renewal_up_to_a_limit(play, monkeypatch):
-    monkeypatch.setattr(layer, "WAITING_MAX", 5)
+    monkeypatch.setattr(response_cache, "WAITING_MAX", 5)
 
     async def scenario(service):
         await service.warm()
@@ -438,11 +439,11 @@ def test_entries_end_when_valkey_is_emptied_or_the_subscription_is_cut(play, ser
 def test_requests_bypass_the_cache_while_valkey_hangs_or_is_down(play, settings, tmp_path, monkeypatch):
     async def scenario(service):
         await service.warm()
-        monkeypatch.setattr(follower_module, "TIMEOUT_SECONDS", 0.1)
+        monkeypatch.setattr(feed_follower, "TIMEOUT_SECONDS", 0.1)
         os.kill(own_server.pid, signal.SIGSTOP)
         assert not any(answer.is_hit for answer in await asyncio.gather(service.get(), service.get()))
         assert store.is_suspended and len(store) == 0
-        monkeypatch.setattr(follower_module, "TIMEOUT_SECONDS", 600)
+        monkeypatch.setattr(feed_follower, "TIMEOUT_SECONDS", 600)
         os.kill(own_server.pid, signal.SIGCONT)
         await service.warm()
         own_server.kill()
@@ -512,7 +513,7 @@ def test_a_probe_without_a_reply_ends_the_subscription(play, monkeypatch):
     async def scenario(service):
         await service.warm()
         with monkeypatch.context() as patch:
-            patch.setattr(follower_module, "RECONNECT_SECONDS", 0)
+            patch.setattr(feed_follower, "RECONNECT_SECONDS", 0)
             patch.setattr(follower, "on_reply", lambda reply: None)
             assert not (await service.get()).is_hit
         await service.warm()
@@ -521,7 +522,7 @@ def test_a_probe_without_a_reply_ends_the_subscription(play, monkeypatch):
 
 
 def test_expired_entries_leave_the_memory_without_any_request(play, monkeypatch):
-    monkeypatch.setattr(follower_module, "UPKEEP_SECONDS", 0.001)
+    monkeypatch.setattr(feed_follower, "UPKEEP_SECONDS", 0.001)
 
     async def scenario(service):
         await service.warm()

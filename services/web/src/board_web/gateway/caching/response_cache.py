@@ -1,7 +1,7 @@
 """The ASGI layer that answers from the cache. It stands before the gateway and before web's own views.
 
 It stores only the responses that a view has marked with `servicekit.rest.caching.cacheable`. A hit checks the caller's token
-(`keys`), waits until the feed of changes has been read to its end (`follower`), and reaches neither a service nor Django.
+(`keys`), waits until the feed of changes has been read to its end (`feed_follower`), and reaches neither a service nor Django.
 """
 
 import asyncio
@@ -19,14 +19,14 @@ from servicekit.telemetry.middleware import count_request
 from board_web.base.memoize import capacity
 from board_web.base.networks import network_of
 from board_web.gateway.caching import responses
-from board_web.gateway.caching.follower import follower
+from board_web.gateway.caching.feed_follower import follower
 from board_web.gateway.caching.keys import IF_NONE_MATCH, Keys, VariantOf, keys_of
 from board_web.gateway.caching.statistics import HIT, MISS, statistics
-from board_web.gateway.caching.store import TTL_SECONDS, Entry, Epoch, store
+from board_web.gateway.caching.store import TTL_SECONDS, Entry, Lease, store
 
 WAITING_MAX = 256  # Further requests do not wait for the feed or for each other, and count against the gateway's own limits.
 SHARED_KEYS_MAX = 1024
-EPOCHS_MAX = 64
+LEASES_MAX = 64
 ADDRESSES_MAX = 256
 ROUTE = "gateway:cache"  # The label of hits in the metrics of requests. One that becomes a 304 counts as 200 there.
 
@@ -43,7 +43,7 @@ class ResponseCache:
         self._fetches: dict[Hashable, asyncio.Event] = {}
         # The hashes of keys whose last response was shared. For any other key, waiting would probably be in vain.
         self._shared_keys = LRUCache[int, None](SHARED_KEYS_MAX)
-        self._epochs = LRUCache[tuple[str, bytes], Epoch](EPOCHS_MAX)
+        self._leases = LRUCache[tuple[str, bytes], Lease](LEASES_MAX)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request_headers = dict(scope["headers"])
@@ -67,7 +67,7 @@ class ResponseCache:
             self._on_hit(scope, response.on_hit_argument)
         statistics.count(HIT)
         count_request("GET", HTTPStatus.OK, ROUTE)
-        await send(responses.start_of_hit(response, entry.epoch.headers if entry.epoch else [], request_headers))
+        await send(responses.start_of_hit(response, entry.lease.headers if entry.lease else [], request_headers))
         await send({"type": "http.response.body", "body": response.body})
 
     async def _find(self, keys: Keys) -> Entry | None:
@@ -123,25 +123,24 @@ class ResponseCache:
             self._shared_keys[hash(keys.shared)] = None
         else:
             self._shared_keys.pop(hash(keys.shared), None)
-            store.discard(keys.shared)  # An entry that waits for its epoch must not return after the service has said otherwise.
+            store.discard(keys.shared)  # An entry that waits for its lease must not return after the service has said otherwise.
         store.discard(keys.personal)
         if response is None:
             return
         statistics.count(MISS)
         if start["status"] == HTTPStatus.NOT_MODIFIED:
             return
-        epoch = None if response.epoch is None else self._confirm((keys.audience, response.epoch), requested_at, start)
-        entry = Entry(
-            response, keys.size + response.size, response.groups, requested_at, client, epoch, is_personal=not is_shared
-        )
+        lease = None if response.lease is None else self._renew((keys.audience, response.lease), requested_at, start)
+        size = keys.size + response.size
+        entry = Entry(response, size, response.groups, requested_at, client, lease, is_personal=not is_shared)
         store.put(keys.shared if is_shared else keys.personal, entry)
 
-    def _confirm(self, name: tuple[str, bytes], requested_at: float, start: Message) -> Epoch:
-        """Renew an epoch. Its name includes the audience, because a response to a member does not show what guests may read."""
-        epoch = self._epochs.setdefault(name, Epoch())
-        if requested_at > epoch.confirmed_at:
-            epoch.confirmed_at, epoch.headers = requested_at, responses.about_service(start["headers"])
-        return epoch
+    def _renew(self, name: tuple[str, bytes], requested_at: float, start: Message) -> Lease:
+        """Renew a lease. Its name includes the audience, because a response to a member does not show what guests may read."""
+        lease = self._leases.setdefault(name, Lease())
+        if requested_at > lease.renewed_at:
+            lease.renewed_at, lease.headers = requested_at, responses.about_service(start["headers"])
+        return lease
 
 
 async def _current_entry(keys: Keys) -> Entry | None:
