@@ -13,9 +13,9 @@ from pathlib import Path
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import ProcessSpec
 from board_cli.errors import CliError
-from board_cli.running.processes import liveness
+from board_cli.running.processes import liveness, restart_schedule
 from board_cli.running.startup import feature_levels, prepare, stores
-from board_cli.supervisor import restarting, supervisor
+from board_cli.supervisor import supervisor
 from tinykraft.testing.ports import free_ports
 
 CHILD = """
@@ -77,7 +77,7 @@ def main() -> int:
         liveness.PERIOD_SECONDS = supervisor.IDLE_SECONDS = 0.1
         liveness.FAILURE_THRESHOLD = 20
     if seconds := os.environ.get("FAKE_BOARD_BACKOFF_SECONDS"):
-        restarting.BACKOFF_FIRST_SECONDS = float(seconds)
+        restart_schedule.BACKOFF_FIRST_SECONDS = float(seconds)
     try:
         supervisor.Supervisor(FakeLayout(Path(sys.argv[1]), int(sys.argv[2])), say=lambda text: print(text, flush=True)).run(
             on_ready=lambda: print("ready", flush=True)

@@ -50,7 +50,7 @@ class Board:
     def start_both(self) -> int:
         """Stop the worker, start the traffic, and return its process id."""
         assert self.ask("start", "stop", "popular") == self.ask("start", "traffic") == (200, "")
-        assert self.worker.stays_stopped
+        assert self.worker.restart.stays_stopped
         assert self.listed() == {"stop": "running", "traffic": "running"}
         log = self.layout.paths.log_file("traffic")
         wait_until(log.read_text, "the process id")
@@ -71,7 +71,7 @@ def test_actions_start_once_and_end_by_themselves(board: Board, monkeypatch: pyt
     later = time.time() + SECONDS
     monkeypatch.setattr(time, "time", lambda: later)
     wait_until(lambda: board.listed() == {} and not is_alive(pid), "the end of the traffic")
-    assert not board.worker.stays_stopped
+    assert not board.worker.restart.stays_stopped
 
 
 def test_actions_end_with_the_board(board: Board) -> None:
@@ -83,7 +83,7 @@ def test_actions_end_with_the_board(board: Board) -> None:
 
 def test_a_restart_from_the_shell_ends_the_stop(board: Board) -> None:
     board.start_both()
-    board.worker.stays_stopped = False
+    board.worker.restart.stays_stopped = False
     assert board.listed() == {"traffic": "running"}
 
 
@@ -103,7 +103,7 @@ def test_actions_and_drills_exclude_each_other(board: Board) -> None:
     status, title = board.ask("start", "stop", "popular")
     drill.lock.release()
     assert status == 409 and "one-post" in title
-    assert not board.worker.stays_stopped
+    assert not board.worker.restart.stays_stopped
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,6 @@ import contextlib
 import os
 import signal
 import sys
-import time
 from pathlib import Path
 from typing import Protocol
 
@@ -48,11 +47,9 @@ class ExtraProcess:
         self._child.start()
 
     def poll(self) -> State:
-        child = self._child
-        assert child.process is not None
-        if child.kill_at is not None and time.monotonic() >= child.kill_at:
-            child.signal(signal.SIGKILL)
-        status = child.process.poll()
+        assert self._child.process is not None
+        self._child.kill_if_shutdown_is_late()
+        status = self._child.process.poll()
         if status is None:
             return State.RUNNING
         return State.FINISHED if status == 0 else State.FAILED
@@ -66,14 +63,14 @@ class StoppedChild:
 
     def __init__(self, child: Child) -> None:
         self._child = child
-        child.stays_stopped = True
+        child.restart.stays_stopped = True
         child.ask_to_end()
 
     def poll(self) -> State:
-        return State.RUNNING if self._child.stays_stopped else State.FINISHED
+        return State.RUNNING if self._child.restart.stays_stopped else State.FINISHED
 
     def end(self) -> None:
-        self._child.stays_stopped = False
+        self._child.restart.stays_stopped = False
         signal.raise_signal(signal.SIGCHLD)  # This wakes the supervisor's main loop, which starts the child.
 
 

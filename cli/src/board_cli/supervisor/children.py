@@ -72,7 +72,7 @@ class Children:
         for child in self.all:
             if child.state.status == "waiting":  # It has never been started.
                 self._say(f"starting {child.spec.name}")
-                child.restart_at = time.monotonic()
+                child.restart.at_once()
         for child in old_children.values():  # Only the removed children are left here.
             self._say(f"stopping {child.spec.name}")
             child.signal(signal.SIGTERM)
@@ -83,7 +83,7 @@ class Children:
         """Mark the children that have become ready since the last call, and return them."""
         became_ready = [child for child in self.all if child.state.status == "starting" and child.is_ready()]
         for child in became_ready:
-            child.state.status, child.failed_starts = "ready", 0
+            child.mark_ready()
         if became_ready:
             self.save_state()
         return became_ready

@@ -46,30 +46,27 @@ class ControlRequests:
             if action is Action.RELOAD and self._is_in_dev(child.spec.name):
                 self._say(f"{child.spec.name} keeps its code until you run {PROGRAM} dev again")
             if action is not Action.RELOAD:
-                child.stays_stopped = action is Action.STOP
+                child.restart.stays_stopped = action is Action.STOP
             child.ask_to_end()
         self._reloading.forget_shown_errors()
         self._forks.refresh()
         self._children.save_state()
         signal.raise_signal(signal.SIGCHLD)  # This wakes the main loop, also if none of the children was running.
 
-    def advance(self, child: Child, now: float) -> None:
+    def advance(self, child: Child) -> None:
         """Advance a child that was asked to end: kill it when it is late, and once it has ended, keep it down or restart it."""
-        assert child.kill_at is not None
         if child.process is not None and child.end_of() is None:
-            if now >= child.kill_at:
-                child.signal(signal.SIGKILL)
+            child.kill_if_shutdown_is_late()
             return
         child.state.pid = None
-        if child.stays_stopped:
+        if child.restart.stays_stopped:
             self._set_status(child, "stopped")
         elif self._is_in_dev(child.spec.name):
             self._set_status(child, "dev")
         else:
             if child.state.status == "dev":  # A library may have been edited meanwhile.
                 self._forks.refresh()
-            child.kill_at = None
-            child.restart_at = now
+            child.restart_after_shutdown()
 
     def _check_request(self, action: Action, names: list[str]) -> None:
         if lock.holder(self._layout.paths.drill_lock_file) is not None:

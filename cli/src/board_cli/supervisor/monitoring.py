@@ -32,6 +32,7 @@ class Monitor:
         self._restarter = restarter
         self._raise_if_stopped = raise_if_stopped
         self._log_rotator = LogRotator(layout.paths.log_directory)
+        self._shown_starts: dict[str, float] = {}  # By a child's name, the time of the last start whose problem was shown.
 
     def during(self, what: str) -> Check:
         """Return the check for a step of the start, which also says now and then that the step goes on."""
@@ -84,10 +85,11 @@ class Monitor:
     def show_problems(self) -> None:
         """Say once why a child runs without becoming ready. A newer shape is shown at once, because waiting does not help."""
         for child in self._children:
-            if child.state.status != "starting" or not child.problem or child.has_shown_problem:
+            is_shown = self._shown_starts.get(child.spec.name) == child.started_at
+            if child.state.status != "starting" or not child.problem or is_shown:
                 continue
             if newer_shape.is_cause(child.problem) or time.monotonic() - child.started_at > SLOW_START_SECONDS:
-                child.has_shown_problem = True
+                self._shown_starts[child.spec.name] = child.started_at
                 self._say(f"{child.spec.name} is not ready: {newer_shape.with_commands(child.problem, child.spec.name)}")
 
     def is_idle(self) -> bool:

@@ -26,7 +26,7 @@ class Reloading:
 
     def show_failed_start(self, child: Child, cause: str) -> None:
         """Say why a reloaded child does not start, unless this was a retry."""
-        if child.failed_starts > 1:
+        if child.restart.failed_starts > 1:
             return
         message = f"{child.spec.name} does not start ({cause}); mend the error, and save"
         error = child.log_tail(1)

@@ -19,6 +19,7 @@ from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.state import ProcessState
 from board_cli.running.processes.launching import Fork, Process, launch
 from board_cli.running.processes.liveness import LivenessProbe
+from board_cli.running.processes.restart_schedule import RestartSchedule
 
 READY_PROBE_TIMEOUT_SECONDS = 2.0
 STACK_DUMP_SECONDS = 1.0
@@ -32,20 +33,16 @@ class Child:
 
     def __init__(self, spec: ProcessSpec, log_path: Path, fork: Fork | None = None) -> None:
         self.spec = spec
-        self._fork = fork  # Starts the process from a fork server; with None it is started as a new program.
         self.log_path = log_path
         self.state = ProcessState(spec.name)
+        self.restart = RestartSchedule()
         self.process: Process | None = None
         self.started_at = 0.0
-        self._log_begins = 0  # Where the lines of the last start begin in the log, which earlier starts share.
-        self.restart_at: float | None = None  # When to restart it, by time.monotonic(); None while it runs or was never started.
-        self.failed_starts = 0  # Successive starts after which it died before it was ready.
-        self.backoff_seconds = 0.0
-        self.kill_at: float | None = None  # After `ask_to_end`: when it is killed, by time.monotonic().
-        self.stays_stopped = False  # Whether `./board stop` has ended it.
-        self._liveness: LivenessProbe | None = None
         self.problem = ""  # What its /readyz reported as missing at the last `is_ready`, if anything.
-        self.has_shown_problem = False  # Whether the supervisor has printed that since the last start.
+        self._fork = fork  # Starts the process from a fork server; with None it is started as a new program.
+        self._log_begins = 0  # Where the lines of the last start begin in the log, which earlier starts share.
+        self._liveness: LivenessProbe | None = None
+        self._kill_at: float | None = None  # After `ask_to_end`: when it is killed, by time.monotonic().
 
     def start(self) -> None:
         """Start the process. Raises OSError if the program or the log file cannot be opened."""
@@ -54,8 +51,8 @@ class Child:
             self._log_begins = log.tell()
             self.process = launch(self.spec, log, self._fork)
         self.started_at = time.monotonic()
-        self.restart_at = None
-        self.problem, self.has_shown_problem = "", False
+        self.restart.due_at = None
+        self.problem = ""
         self.state.status, self.state.pid = "starting", self.process.pid
         if self._liveness is not None:
             self._liveness.close()
@@ -69,6 +66,15 @@ class Child:
             if not is_ready:
                 return False
         return True
+
+    def mark_ready(self) -> None:
+        self.state.status, self.restart.failed_starts = "ready", 0
+
+    def mark_crashed(self) -> None:
+        """Schedule its restart with back-off."""
+        self.restart.after_crash(time.monotonic() - self.started_at, was_ready=self.state.status == "ready")
+        self.state.status, self.state.pid = "restarting", None
+        self.state.restarts += 1
 
     def is_frozen(self) -> bool:
         """Return whether it is a worker that should be running, but has stopped responding. Call this regularly."""
@@ -100,13 +106,23 @@ class Child:
 
     def ask_to_end(self) -> None:
         """Begin a graceful shutdown without waiting for it, and forget earlier crashes. The process need not be running."""
-        self.state.status = "stopping"
-        self.failed_starts = 0
-        self.backoff_seconds = 0.0
-        if self.kill_at is None:  # A second signal would cut the shutdown short.
-            self.kill_at = time.monotonic() + STOP_TIMEOUT_SECONDS
+        self.state.status, self.restart.failed_starts = "stopping", 0
+        if not self.is_asked_to_end:  # A second signal would cut the shutdown short.
+            self._kill_at = time.monotonic() + STOP_TIMEOUT_SECONDS
             self.signal(signal.SIGTERM)
             self.signal(signal.SIGCONT)
+
+    @property
+    def is_asked_to_end(self) -> bool:
+        return self._kill_at is not None
+
+    def kill_if_shutdown_is_late(self) -> None:
+        if self._kill_at is not None and time.monotonic() >= self._kill_at:
+            self.signal(signal.SIGKILL)
+
+    def restart_after_shutdown(self) -> None:
+        self._kill_at = None
+        self.restart.at_once()
 
     def ends_within(self, seconds: float) -> bool:
         """Wait for the process to exit. On timeout, kill it and return False."""
