@@ -1,6 +1,6 @@
 """Tests of a secured board without starting it: the decision to secure it, its secrets and certificates, and its ACLs.
 
-Securing a board means TLS, logins and ACLs on its brokers, and a password on Valkey. `choice.decide(directory, explicit wish)`
+Securing a board means TLS, logins and ACLs on its brokers, and a password on Valkey. `secure_setting.decide(directory, wish)`
 returns True, False, or None for the unsecured default. `Security.prepare` and `files.write(paths, hosts, client settings)` write
 the secrets, and `tick` renews certificates. Each service has a `ClientFile` of Kafka client properties.
 """
@@ -18,8 +18,9 @@ from board_cli.deployment import address
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.secret_paths import Secrets
 from board_cli.errors import CliError
-from board_cli.securing import acls, choice, embedded, files
+from board_cli.securing import acls, files, secure_setting
 from board_cli.services import ROOT, SERVICES, TOPICS
+from board_cli.supervisor.security import RENEW_SECONDS, Security
 from cryptography import x509
 from tinykraft_wire.client.client_file import ClientFile
 from tinykraft_wire.protocol.acls import AclOperation
@@ -27,24 +28,24 @@ from tinykraft_wire.tls.contexts import client_context
 
 
 def test_explicit_choice_overrides_the_stored_one_which_overrides_the_default(tmp_path: Path) -> None:
-    assert choice.decide(tmp_path, None, is_public=False) is None
-    assert choice.decide(tmp_path, None, is_public=True) is True
-    choice.store(tmp_path, False)
-    assert choice.decide(tmp_path, None, is_public=True) is False
-    assert choice.decide(tmp_path, True, is_public=False) is True
-    (tmp_path / choice.FILE).write_bytes(b"")  # A damaged file counts as secured.
-    assert choice.decide(tmp_path, None, is_public=False) is True
+    assert secure_setting.decide(tmp_path, None, is_public=False) is None
+    assert secure_setting.decide(tmp_path, None, is_public=True) is True
+    secure_setting.store(tmp_path, False)
+    assert secure_setting.decide(tmp_path, None, is_public=True) is False
+    assert secure_setting.decide(tmp_path, True, is_public=False) is True
+    (tmp_path / secure_setting.FILE).write_bytes(b"")  # A damaged file counts as secured.
+    assert secure_setting.decide(tmp_path, None, is_public=False) is True
 
 
 def test_invalid_value_of_board_secure_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(choice.VARIABLE, "maybe")
+    monkeypatch.setenv(secure_setting.VARIABLE, "maybe")
     with pytest.raises(CliError, match="on or off"):
-        choice.wished()
+        secure_setting.wished()
 
 
 def test_secrets_are_private_files_and_appear_in_no_process_spec(tmp_path: Path) -> None:
     layout = Layout(tmp_path, secure=True)
-    embedded.Security(layout, print).prepare()
+    Security(layout, print).prepare()
     assert {stat.S_IMODE(path.stat().st_mode) for path in layout.secrets.root.rglob("*") if path.is_file()} == {0o600}
     passwords = {ClientFile.read(layout.client_file(name)).settings["sasl.password"] for name in SERVICES}
     assert len(passwords) == len(SERVICES)
@@ -67,12 +68,12 @@ def test_certificate_is_renewed_after_a_day_and_running_clients_accept_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     layout = Layout(tmp_path, secure=True)
-    security, store = embedded.Security(layout, print), layout.secrets.key_store
+    security, store = Security(layout, print), layout.secrets.key_store
     security.prepare()
     first, client = store.read_bytes(), ClientFile.read(layout.client_file("popular"))
     security.tick()
     assert store.read_bytes() == first
-    tomorrow = time.time() + embedded.RENEW_SECONDS + 1
+    tomorrow = time.time() + RENEW_SECONDS + 1
     monkeypatch.setattr(time, "time", lambda: tomorrow)
     security.tick()
     assert store.read_bytes() != first
@@ -121,11 +122,11 @@ def test_under_compose_a_trial_that_becomes_public_is_secured_unless_declined(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wish: str, is_secured: bool
 ) -> None:
     places = Secrets(tmp_path / "secrets")
-    monkeypatch.setenv(choice.VARIABLE, wish)
+    monkeypatch.setenv(secure_setting.VARIABLE, wish)
     monkeypatch.setenv("BOARD_PUBLIC_URL", "")
     compose_security.start(places, tmp_path / "keys")
     assert not ClientFile.read(places.of("article") / "client.properties").is_secured
-    monkeypatch.delenv(choice.VARIABLE)
+    monkeypatch.delenv(secure_setting.VARIABLE)
     monkeypatch.setenv("BOARD_PUBLIC_URL", "https://board.example.org")
     compose_security.start(places, tmp_path / "keys")
     assert ClientFile.read(places.of("article") / "client.properties").is_secured == is_secured
@@ -137,8 +138,8 @@ def test_an_existing_board_that_is_public_is_secured_unless_declined(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: bool | None
 ) -> None:
     (tmp_path / "cluster-id").touch()
-    choice.store(tmp_path / "keys", stored)
-    monkeypatch.delenv(choice.VARIABLE, raising=False)
+    secure_setting.store(tmp_path / "keys", stored)
+    monkeypatch.delenv(secure_setting.VARIABLE, raising=False)
     monkeypatch.setattr(address, "chosen", lambda data, port_base: "https://board.example.org")
     started: list[Layout] = []
     monkeypatch.setattr(up, "_detach", lambda layout, *args, **kwargs: started.append(layout) or 0)

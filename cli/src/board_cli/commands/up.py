@@ -27,7 +27,7 @@ from board_cli.installation import PROGRAM
 from board_cli.running.clients.accounts_service import setup_link
 from board_cli.running.processes import sources
 from board_cli.running.startup.preconditions import check_brokers, check_data_directory
-from board_cli.securing import choice
+from board_cli.securing import secure_setting
 from board_cli.services import IN_CHECKOUT, SERVICES
 from board_cli.supervisor.supervisor import Supervisor, already_running
 from board_cli.terminal import Terminal, plain_table
@@ -55,9 +55,9 @@ def run(arguments: argparse.Namespace) -> int:
     layout = Layout(arguments.data, arguments.port_base, servers, public_url=public_url, kafka_config=config)
     layout = replace(layout, valkey_maxmemory=valkey_maxmemory())
     # TLS and passwords: --secure or BOARD_SECURE decides, else the stored choice, else they are on for a public board.
-    requested = choice.wished(arguments.secure)  # None if neither the option nor the variable is given.
+    requested = secure_setting.wished(arguments.secure)  # None if neither the option nor the variable is given.
     key_directory = layout.paths.public_key_file.parent
-    is_secure = choice.decide(key_directory, requested, is_public=bool(layout.public_url))
+    is_secure = secure_setting.decide(key_directory, requested, is_public=bool(layout.public_url))
     layout = replace(layout, secure=is_secure, low_memory=memory.is_low(arguments.low_memory))
     terminal = Terminal()
     layout = replace(layout, brokers=broker_count.choose(layout, arguments.brokers, terminal.say))

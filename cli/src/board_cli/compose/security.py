@@ -16,10 +16,10 @@ from board_cli.deployment.containers import SECRETS, SPARE_BROKER
 from board_cli.deployment.ports import HOST
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, VALKEY_PASSWORD_FILE, Secrets
 from board_cli.errors import CliError
-from board_cli.securing import choice
+from board_cli.securing import secure_setting
 from board_cli.services import SERVICES
 
-KEYS = Path("/keys/private")  # The volume of the token keys, in which `choice` stores whether the board is secured.
+KEYS = Path("/keys/private")  # The volume of the token keys, which also stores whether the board is secured.
 USER_ID = 1000  # The user id in the images of the services and the brokers.
 # The listener names of docker-compose.yml. The first keeps its name on a secured board, because the image apache/kafka expects
 # other files for a listener whose name ends in SSL.
@@ -33,8 +33,8 @@ def start(places: Secrets, keys: Path) -> None:
     `places` has the secrets' paths. Raises CliError for a bad BOARD_SECURE, OSError on a write.
     """
     is_public = bool(os.environ.get("BOARD_PUBLIC_URL", "").strip())
-    is_secure = choice.decide(keys, choice.wished(), is_public=is_public)
-    choice.store(keys, is_secure)
+    is_secure = secure_setting.decide(keys, secure_setting.wished(), is_public=is_public)
+    secure_setting.store(keys, is_secure)
     if is_secure:
         _secure(places)
     else:
@@ -43,7 +43,7 @@ def start(places: Secrets, keys: Path) -> None:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(b"")
     _make_readable(places, keys)
-    remedy = f"; {choice.VARIABLE}=on secures them" if is_public else ""
+    remedy = f"; {secure_setting.VARIABLE}=on secures them" if is_public else ""
     sys.stdout.write("Kafka and Valkey are secured\n" if is_secure else f"Kafka and Valkey need no password{remedy}\n")
 
 
@@ -79,7 +79,7 @@ def _make_readable(places: Secrets, keys: Path) -> None:
     places.valkey_file.parent.chmod(0o755)
     places.valkey_file.chmod(0o644)
     if os.geteuid() == 0:
-        for path in (*places.root.rglob("*"), *keys.glob(choice.FILE)):
+        for path in (*places.root.rglob("*"), *keys.glob(secure_setting.FILE)):
             os.chown(path, USER_ID, USER_ID)
 
 

@@ -12,10 +12,10 @@ from board_cli.running.processes.forks import Forks
 from board_cli.running.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice, valkey_repair
 from board_cli.running.startup.preconditions import CLUSTER_FILE, check_ports
 from board_cli.running.startup.steps import Check, Say, run_in_fork
-from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES
 from board_cli.supervisor.children import Children
 from board_cli.supervisor.monitoring import Monitor
+from board_cli.supervisor.security import Security
 from board_cli.upkeep import republishing
 
 
@@ -122,10 +122,10 @@ class Starter:
         from board_cli.running.startup import prepare  # noqa: PLC0415 - only the forked process should load Kafka's client
 
         servers = self._layout.bootstrap_servers
-        self._security.admit(self._raise_if_stopped)  # Grants or checks the ACLs.
+        self._security.grant_or_check_acls(self._raise_if_stopped)
         queue_topics = queues.classic_topics(servers) if self._layout.external_broker else []
         prepare.create_topics(servers, self._raise_if_stopped, say, queue_topics, is_stopped=True)
-        self._security.admit(self._raise_if_stopped)  # Rights on the new topics could not be checked before they existed.
+        self._security.grant_or_check_acls(self._raise_if_stopped)  # Rights on a topic can be checked only once it exists.
         if queue_topics:
             say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")
         prepare.check_cluster(self._layout)

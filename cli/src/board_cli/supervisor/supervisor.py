@@ -31,7 +31,6 @@ from board_cli.running.processes.forks import Forks
 from board_cli.running.startup.loop_compiler import LoopCompiler
 from board_cli.running.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_privacy
 from board_cli.running.startup.steps import Say
-from board_cli.securing.embedded import Security
 from board_cli.supervisor import process_api
 from board_cli.supervisor.actions import Actions
 from board_cli.supervisor.children import POLL_SECONDS, Children
@@ -45,6 +44,7 @@ from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.supervisor.purge_timer import Timer
 from board_cli.supervisor.reloading import Reloading
 from board_cli.supervisor.restarting import Restarter
+from board_cli.supervisor.security import Security
 from board_cli.supervisor.starting import Starter
 
 # The pause of the main loop while all children are ready and no drill runs. A signal, such as SIGCHLD, ends it at once.
