@@ -9,7 +9,6 @@ import argparse
 import signal
 import time
 from contextlib import closing
-from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
@@ -18,11 +17,11 @@ from confluent_kafka import KafkaException
 from board_cli.deployment import lock
 from board_cli.deployment.current import deployment
 from board_cli.deployment.layout import Layout
-from board_cli.deployment.purge_record import RETRY_SECONDS, History, Record, interval_seconds
+from board_cli.deployment.purge_record import RETRY_SECONDS, Record, interval_seconds
 from board_cli.deployment.state import require_running
 from board_cli.drills import drill_lock
 from board_cli.errors import CliError
-from board_cli.running.clients.notes import note_purge
+from board_cli.running.clients.notes import show_purge_on_health_page
 from board_cli.services import TOPICS
 from board_cli.supervisor.nightly_backups import NightlyBackups
 from board_cli.terminal import Terminal, working
@@ -50,8 +49,8 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _watch(data: Path, backups: NightlyBackups, terminal: Terminal) -> NoReturn:
     record, seconds = Record(data), interval_seconds()
-    record.note_start(seconds)
-    note_purge(data)  # Publishes the record's state for the staff's health page.
+    record.store_schedule(seconds)
+    show_purge_on_health_page(data)
     status_line, _ = record.finding()
     terminal.say(status_line)
     while True:
@@ -81,35 +80,30 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
     except lock.Held:
         raise CliError("another purge is running, or a backup; wait until it has ended") from None
     try:
-        history = record.history()
-        # Record a failure in advance, in case this process dies. An earlier cause stays, since `status` shows it until a success.
-        problem = history.problem or "it was interrupted"
-        record.note(replace(history, tried_at=time.time(), failures=history.failures + 1, problem=problem))
+        record.begin_attempt()
         with working("purging"), sharing_lock(purge_lock):
             _attempt(layout, record, terminal, is_job=is_job)
     except (CliError, KafkaException, OSError) as error:
         problem = _explain(error)
-        # The retry pause counts from `tried_at`. Reset it, or a long attempt would be retried at once.
-        record.note(replace(record.history(), tried_at=time.time(), problem=problem))
+        record.fail(problem)
         raise CliError(problem) from error
     finally:
-        note_purge(data)
+        show_purge_on_health_page(data)
         purge_lock.release()
 
 
 def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool) -> None:
-    """Purge, and record success as a new `History`, which clears the failure that `_once` has recorded in advance."""
     history = record.history()
-    if is_job and not history.is_needed and not _has_something_to_erase(layout):
-        record.note(History(erased_until=history.tried_at))
+    is_selective = is_job and not history.is_needed
+    if is_selective and not _has_something_to_erase(layout):
+        record.succeed(has_left_some=False)
         terminal.say("nothing was deleted or edited since the last purge")
         return
-    # A purge removes the deletion events from Kafka. So if it fails halfway, only `is_needed` makes the next job purge again.
-    record.note(replace(history, is_needed=True))
-    purge = Purge(layout, terminal, is_selective=is_job and not history.is_needed)
+    record.begin_erasing()
+    purge = Purge(layout, terminal, is_selective=is_selective)
     with temporary_workers.running(layout):
         purge.run()
-    record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))  # True after deletions during this purge.
+    record.succeed(has_left_some=purge.has_left_some)  # True after deletions during this purge.
     seconds = time.time() - history.tried_at
     terminal.say(f"purged in {seconds:.0f} s: what was deleted or edited away before is erased, except in earlier backups")
     for line in purge.remains:  # The places that a purge cannot erase.

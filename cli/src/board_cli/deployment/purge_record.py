@@ -6,7 +6,7 @@ The schedule is written at each start of the board, and the history by the purge
 import json
 import os
 import time
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
@@ -49,6 +49,8 @@ class History:
 
 
 class Record:
+    """An attempt calls `begin_attempt`, maybe `begin_erasing`, and then `succeed` or `fail`. Each write may raise OSError."""
+
     def __init__(self, data: Path) -> None:
         self.directory = data / "purge"
         self.lock_file = self.directory / "lock"
@@ -59,14 +61,29 @@ class Record:
     def history(self) -> History:
         return _read(History, self.directory / "history.json")
 
-    def note_start(self, seconds: int) -> None:
-        """Store the interval of the periodic purge, and the time of this start. Raises OSError if the file cannot be written."""
+    def store_schedule(self, seconds: int) -> None:
+        """Store the interval of the periodic purge, and the time of this start of the board."""
         now = time.time()
         write_json(self.directory / "schedule.json", asdict(Schedule(seconds, self.schedule().first_start or now, now)))
 
-    def note(self, history: History) -> None:
-        """Store how the latest purge went. Raises OSError if the file cannot be written."""
+    def store_history(self, history: History) -> None:
         write_json(self.directory / "history.json", asdict(history))
+
+    def begin_attempt(self) -> None:
+        """Count a failure in advance, in case the process dies. An earlier cause stays in `status` until a success."""
+        history = self.history()
+        problem = history.problem or "it was interrupted"
+        self.store_history(replace(history, tried_at=time.time(), failures=history.failures + 1, problem=problem))
+
+    def begin_erasing(self) -> None:
+        self.store_history(replace(self.history(), is_needed=True))
+
+    def succeed(self, *, has_left_some: bool) -> None:
+        self.store_history(History(erased_until=self.history().tried_at, is_needed=has_left_some))
+
+    def fail(self, problem: str) -> None:
+        """The pause before a retry counts from now, or a long attempt would be retried at once."""
+        self.store_history(replace(self.history(), tried_at=time.time(), problem=problem))
 
     def is_running(self) -> bool:
         return lock.holder(self.lock_file) is not None

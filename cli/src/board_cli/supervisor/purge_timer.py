@@ -10,7 +10,7 @@ from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.process_spec import STOP_TIMEOUT_SECONDS, ProcessSpec
 from board_cli.deployment.purge_record import RETRY_SECONDS, Record
-from board_cli.running.clients.notes import note_purge
+from board_cli.running.clients.notes import show_purge_on_health_page
 from board_cli.running.processes.child import Child
 
 POLL_SECONDS = 1.0
@@ -22,8 +22,8 @@ class Timer:
     def __init__(self, layout: Layout, seconds: int) -> None:
         """Store the schedule, with a purge every `seconds`. Raises OSError if it cannot be written."""
         self._layout, self._record = layout, Record(layout.data)
-        self._record.note_start(seconds)
-        note_purge(layout.data)  # Updates what the staff's health page shows about the purge.
+        self._record.store_schedule(seconds)
+        show_purge_on_health_page(layout.data)
         command = (sys.executable, "-P", "-m", "board_cli", "purge", "--job", "--data", str(layout.data))
         self._child = Child(
             ProcessSpec("purge", command, layout.data, dict(os.environ), 0, 0), layout.paths.log_directory / "purge.log"

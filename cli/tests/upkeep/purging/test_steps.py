@@ -122,7 +122,7 @@ def test_dead_letters_of_skipped_partitions_stay(tmp_path: Path, monkeypatch: py
 def test_only_the_job_skips_partitions_and_only_if_the_last_purge_has_left_nothing(
     is_job: bool, is_needed: bool, is_selective: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (record := Record(tmp_path)).note(History(is_needed=is_needed))
+    (record := Record(tmp_path)).store_history(History(is_needed=is_needed))
     monkeypatch.setattr(purge, "_has_something_to_erase", lambda _: True)
     monkeypatch.setattr(purge, "Purge", Mock(side_effect=CliError("no further")))
     with pytest.raises(CliError, match="no further"):
@@ -181,7 +181,7 @@ def test_blocked_database_fails_the_purge_last_and_stays_in_the_status_during_th
     monkeypatch.setattr(steps, "follow", follow)
     monkeypatch.setattr(purge, "require_running", lambda data: (Layout(data), State(1, 8000, phase="ready")))
     monkeypatch.setattr(time, "time", lambda: clock[0])
-    record.note_start(24 * 3600)
+    record.store_schedule(24 * 3600)
     for attempt in (1, 2):  # A manual purge, and then the periodic job's retry.
         with pytest.raises(CliError, match="held by the slot standby"):
             purge._once(tmp_path, Terminal(), is_job=attempt == 2)

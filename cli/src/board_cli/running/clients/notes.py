@@ -64,7 +64,7 @@ def failed_backup_line(data: Path) -> str | None:
     return f"backup: the nightly one failed at {failed_at}, and is tried again after three hours: {advice}"
 
 
-def note_purge(data: Path) -> None:
+def show_purge_on_health_page(data: Path) -> None:
     """Write the purge's note, after its schedule has changed or an attempt has ended. `overdue_at` is None if it is off."""
     record = Record(data)
     history, due_at = record.history(), record.due_at()

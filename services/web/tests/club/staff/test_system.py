@@ -75,8 +75,8 @@ def page_text(
     monkeypatch.setattr(shutil, "disk_usage", lambda path: os.stat(path) and SimpleNamespace(free=30 * GIB, total=40 * GIB))
     monkeypatch.setattr(http, "_breaker", http.CircuitBreaker())
     stub_cluster(monkeypatch)
-    Record(tmp_path).note_start(DAY)  # The interval of the purge. 0 turns it off.
-    notes.note_purge(tmp_path)
+    Record(tmp_path).store_schedule(DAY)  # The interval of the purge. 0 turns it off.
+    notes.show_purge_on_health_page(tmp_path)
     staff = join("olga", is_staff=True, language="en")
     notes.note_backup(tmp_path, time.time(), is_complete=True)
     return lambda path="/mod/system": " ".join(staff.get(path).text.split())
@@ -180,13 +180,13 @@ def test_each_state_of_the_purge_is_described(page_text: Callable[[], str], tmp_
         (History(erased_until=time.time()), "is erased from the disk"),
         (History(tried_at=time.time(), failures=1, problem="a broker has refused"), "The purge failed at"),
     ):
-        record.note(history)
-        notes.note_purge(tmp_path)
+        record.store_history(history)
+        notes.show_purge_on_health_page(tmp_path)
         # The page does not show the technical cause of a failure.
         assert expected in page_text() and "broker" not in page_text()
-    record.note(History())
-    record.note_start(0)
-    notes.note_purge(tmp_path)
+    record.store_history(History())
+    record.store_schedule(0)
+    notes.show_purge_on_health_page(tmp_path)
     assert "is turned off" in page_text()
     (tmp_path / "notes" / "purge.json").write_text(json.dumps({"erased_until": 0, "failed_at": 0, "overdue_at": time.time() - 1}))
     assert "The purge is overdue" in page_text()
@@ -201,8 +201,8 @@ def test_in_kubernetes_backup_and_purge_states_are_read_from_valkey(
     text = page_text()
     # Backup, purge and disk are unknown at first. In Kubernetes the notes go to Valkey, and then only the disk stays unknown.
     assert text.count("Unknown") == 3 and "not everything could be checked" in text and "deploy/club-commands" in text
-    Record(tmp_path).note(History(erased_until=time.time()))
-    notes.note_purge(tmp_path)
+    Record(tmp_path).store_history(History(erased_until=time.time()))
+    notes.show_purge_on_health_page(tmp_path)
     notes.note_backup(tmp_path, time.time(), is_complete=True)
     text = page_text()
     assert text.count("Unknown") == 1 and "cannot be measured" in text
