@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from servicekit.consuming.positions import Partition
-from servicekit.projections import entries
 from servicekit.projections.generations import LABEL, Generation
 from servicekit.runtime import valkey_names
 
@@ -85,7 +84,7 @@ class GenerationKeys:
         def key(part: str) -> str:
             return f"{self._prefix}:{self._generation.key(part, kind, aggregate_id)}"
 
-        return DocumentKeys([key(part) for part in self._parts], entries=key(entries.PART), address=key("event"))
+        return DocumentKeys([key(part) for part in self._parts], entries=key("entries"), address=key("event"))
 
     def part_prefix(self, part: str, kind: str) -> str:
         """Return what precedes the id in the keys of one part, or of the documents themselves if `part` is "document"."""

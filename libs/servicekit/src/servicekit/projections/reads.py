@@ -17,28 +17,51 @@ from dataclasses import dataclass
 from dataclasses import field as dataclass_field
 from functools import cache, lru_cache
 from itertools import islice
-from typing import Any, Self, TypeAlias
+from typing import Any, Self, TypeAlias, TypedDict
 
 from redis import Redis
 from redis.exceptions import ConnectionError, NoScriptError
 
 from servicekit.consuming.positions import Partition
+from servicekit.projections.errors import guarded
 from servicekit.projections.generations import Generation
+from servicekit.projections.keys import ProjectionKeys, index_member
+from servicekit.runtime.valkey_names import VERSION_NOTES_HEAD
 
 # A JSON object. It is `Any`, like the result of `json.loads`, so that a service can treat it as a `TypedDict` of its own.
 Document: TypeAlias = Any
-# `Queries.read` builds the script's argument, `ask`. It has either `ids`, or an `index` with the fields of a `Ranking`.
-# `name` is the key prefix, `kind` the documents' type (such as "article"), and `fresh` the generation to use if none is live yet.
-# `pointer` and `full` are the keys of those names in `ProjectionKeys`.
-# `field` and `other` are a `Reference`'s field and kind. `parts` names large fields of a document that have keys of their own.
-# `entries` names entries to read of each document (see `entries`), and `extra_key` is any one key to read along.
-# `notes_head` is the key VERSION_NOTES_HEAD.
+
+
+class ScriptArguments(TypedDict, total=False):
+    """What SCRIPT gets as JSON. It has either `ids`, or an `index` with the other fields of a `Ranking`."""
+
+    projection: str  # The prefix of all its keys.
+    pointer_key: str
+    full_key: str
+    notes_head_key: str
+    first_generation: str  # It is read while the pointer names no live one.
+    kind: str  # The documents' type, such as "article".
+    parts: tuple[str, ...]  # Large fields of a document that have keys of their own.
+    ids: list[str]
+    index: str | tuple[str, ...]
+    skip: int
+    limit: int
+    before_member: str
+    before_score: str  # Lua loses digits when it turns a large number into a string.
+    second_index: str
+    second_limit: int
+    reference_field: str
+    reference_kind: str
+    entry_names: Sequence[str]
+    extra_key: str
+
+
 # `take` appends a page of an index to `ids` and `scores`, and strips the zeros that pad the ids there. `take_apart` names the
 # header's fields. After the header come the texts of the documents, then of the referenced documents, and then of each part.
 SCRIPT = """
-local ask = cjson.decode(ARGV[1])
-local label = redis.call('GET', ask.pointer) or ask.fresh
-local prefix = ask.name .. ':' .. label .. ':'
+local args = cjson.decode(ARGV[1])
+local label = redis.call('GET', args.pointer_key) or args.first_generation
+local prefix = args.projection .. ':' .. label .. ':'
 
 local function texts(part, kind, ids)
     if #ids == 0 then return {} end
@@ -62,7 +85,7 @@ local function rank(index, score, member)
     return low
 end
 
-local ids, scores, total = ask.ids, {}, 0
+local ids, scores, total = args.ids, {}, 0
 local function take(index, first, limit)
     local found = redis.call('ZREVRANGE', index, first, first + limit - 1, 'WITHSCORES')
     for place = 1, #found, 2 do
@@ -73,10 +96,10 @@ end
 
 -- A k-way merge of several indexes. It reads no more of each than the page could need.
 local function take_merged(names)
-    local lists, heads, stop = {}, {}, ask.skip + ask.limit
+    local lists, heads, stop = {}, {}, args.skip + args.limit
     for number, name in ipairs(names) do
         local index = prefix .. 'index:' .. name
-        local first = ask.before and rank(index, ask.score, ask.before) or 0
+        local first = args.before_member and rank(index, args.before_score, args.before_member) or 0
         total = total + redis.call('ZCARD', index)
         lists[number], heads[number] = redis.call('ZREVRANGE', index, first, first + stop - 1, 'WITHSCORES'), 1
     end
@@ -91,37 +114,37 @@ local function take_merged(names)
         end
         if not best then return end
         heads[best] = heads[best] + 2
-        if place > ask.skip then
+        if place > args.skip then
             ids[#ids + 1] = string.gsub(best_member, '^0+', '')
             scores[#scores + 1] = best_score
         end
     end
 end
 
-if type(ask.index) == 'table' then
+if type(args.index) == 'table' then
     ids = {}
-    take_merged(ask.index)
-elseif ask.index then
-    local index = prefix .. 'index:' .. ask.index
+    take_merged(args.index)
+elseif args.index then
+    local index = prefix .. 'index:' .. args.index
     total = redis.call('ZCARD', index)
     ids = {}
-    take(index, ask.skip + (ask.before and rank(index, ask.score, ask.before) or 0), ask.limit)
+    take(index, args.skip + (args.before_member and rank(index, args.before_score, args.before_member) or 0), args.limit)
 end
 local wanted = #ids
-if ask.beside then take(prefix .. 'index:' .. ask.beside, 0, ask.beside_limit) end
+if args.second_index then take(prefix .. 'index:' .. args.second_index, 0, args.second_limit) end
 
-local documents, others = texts('document', ask.kind, ids), {}
+local documents, others = texts('document', args.kind, ids), {}
 for place, text in ipairs(documents) do
     -- This cannot match inside a JSON string, where the quotes would be escaped.
-    others[place] = text and ask.field and string.match(text, '"' .. ask.field .. '":"(%d+)"') or '0'
+    others[place] = text and args.reference_field and string.match(text, '"' .. args.reference_field .. '":"(%d+)"') or '0'
 end
 
 -- For each document: the number of its entries, and then the name and the text of each requested one that exists.
 local entries = {}
-for place, id in ipairs(ask.entries and ids or {}) do
-    local key = prefix .. 'entries:' .. ask.kind .. ':' .. id
+for place, id in ipairs(args.entry_names and ids or {}) do
+    local key = prefix .. 'entries:' .. args.kind .. ':' .. id
     entries[place] = {redis.call('HLEN', key)}
-    for _, name in ipairs(ask.entries) do
+    for _, name in ipairs(args.entry_names) do
         local text = redis.call('HGET', key, name)
         if text then table.insert(entries[place], {name, text}) end
     end
@@ -130,12 +153,13 @@ end
 -- The client parses one string much faster than a reply of many parts, or than documents that are nested in JSON strings.
 local answer = {cjson.encode({
     label, redis.call('GET', prefix .. 'last-event-ms'), redis.call('HGETALL', prefix .. 'ends'), total, ids, scores,
-    texts('event', ask.kind, ids), wanted, redis.call('MGET', prefix .. 'cutoff:' .. ask.kind, ask.full, prefix .. 'rewound'),
-    entries, ask.extra_key and redis.call('GET', ask.extra_key) or false, redis.call('GET', ask.notes_head) or '',
+    texts('event', args.kind, ids), wanted,
+    redis.call('MGET', prefix .. 'cutoff:' .. args.kind, args.full_key, prefix .. 'rewound'),
+    entries, args.extra_key and redis.call('GET', args.extra_key) or false, redis.call('GET', args.notes_head_key) or '',
 })}
 local columns = {documents}
-if ask.field then columns[2] = texts('document', ask.other, others) end
-for _, part in ipairs(ask.parts) do columns[#columns + 1] = texts(part, ask.kind, ids) end
+if args.reference_field then columns[2] = texts('document', args.reference_kind, others) end
+for _, part in ipairs(args.parts) do columns[#columns + 1] = texts(part, args.kind, ids) end
 for _, column in ipairs(columns) do
     for _, text in ipairs(column) do answer[#answer + 1] = text or '' end
 end
@@ -270,13 +294,51 @@ class _ThreadConnection:
 class Reader:
     """Runs the script on one connection per thread, because taking a connection from redis-py's pool costs more than the read."""
 
-    def __init__(self, client: "Redis") -> None:
+    def __init__(self, client: "Redis", keys: ProjectionKeys, first_generation: Generation) -> None:
         self._pool = client.connection_pool
         self._of_thread = threading.local()
+        self._apart, self._shape = keys.apart, first_generation.shape
+        self._common = ScriptArguments(
+            projection=keys.name,
+            pointer_key=keys.pointer,
+            full_key=keys.full,
+            notes_head_key=VERSION_NOTES_HEAD,
+            first_generation=str(first_generation),
+        )
 
-    def read(self, ask: dict[str, Any]) -> str:
-        """Run the script with these arguments, and return its reply for `take_apart`. Raises RedisError if Valkey fails."""
-        text = json.dumps(ask)
+    def read(
+        self,
+        kind: str,
+        wanted: Sequence[str] | Ranking,
+        *,
+        reference: Reference | None,
+        whole: bool,
+        entry_names: Sequence[str],
+        extra_key: str | None,
+    ) -> ReadResult:
+        """Read the live generation. `ProjectionStore.read` documents the arguments."""
+        arguments: ScriptArguments = {**self._common, "kind": kind, "parts": self._apart if whole else ()}
+        if reference is not None:
+            arguments |= {"reference_field": reference.field, "reference_kind": reference.kind}
+        if entry_names:
+            arguments["entry_names"] = entry_names
+        if extra_key is not None:
+            arguments["extra_key"] = extra_key
+        if isinstance(wanted, Ranking):
+            arguments |= {"index": wanted.index, "skip": wanted.skip, "limit": wanted.limit}
+            if wanted.beside is not None:
+                arguments |= {"second_index": wanted.beside, "second_limit": BESIDE_MAX}
+            if wanted.before is not None:
+                arguments |= {"before_member": index_member(wanted.before), "before_score": str(wanted.score)}
+        else:
+            arguments["ids"] = list(wanted)
+        with guarded():
+            reply = self._run_script(arguments)
+        parse_reply = take_apart if len(reply) <= CACHED_LENGTH_MAX else take_apart.__wrapped__  # The latter has no cache.
+        return parse_reply(reply, self._shape, arguments["parts"], refers=reference is not None)
+
+    def _run_script(self, arguments: ScriptArguments) -> str:
+        text = json.dumps(arguments)
         try:
             return str(self._command("EVALSHA", DIGEST, 0, text))
         except NoScriptError:

@@ -2,7 +2,7 @@
 
 - `writing` applies events and merges, in transactions.
 - `positions` records how far the consumer has read.
-- `queries` reads documents and indexes.
+- `reads` gets all that a response needs in one round trip.
 - `lifecycle` finds the live generation (one copy of the projection), and switches to a rebuilt one.
 - `keys` names the keys, and `documents` says in which parts a document is stored.
 
@@ -22,15 +22,15 @@ from redis.lock import Lock
 from servicekit.consuming.last_records import LastRecord
 from servicekit.consuming.positions import NewerShape, Partition, Step
 from servicekit.outbox.log_checks import new_doubt
+from servicekit.projections import entries
 from servicekit.projections.documents import Change, Decide, DocumentFormat, Tell
 from servicekit.projections.entries import Needs
 from servicekit.projections.errors import guarded
 from servicekit.projections.generations import OLDEST_SHAPE, Generation
-from servicekit.projections.keys import ProjectionKeys
+from servicekit.projections.keys import ProjectionKeys, index_member
 from servicekit.projections.lifecycle import DELETE_BATCH, Generations
 from servicekit.projections.positions import StoredPositions
-from servicekit.projections.queries import Queries
-from servicekit.projections.reads import Cutoff, Document, Ranking, ReadResult, Reference
+from servicekit.projections.reads import Cutoff, Document, Ranking, Reader, ReadResult, Reference
 from servicekit.projections.writing import Effect, Writer, waits_for_eviction
 from servicekit.runtime.valkey import client_for
 
@@ -73,7 +73,7 @@ class ProjectionStore:
         self._format = DocumentFormat(shape, tuple(apart), has_entries, lazy_entries)
         self._generations = Generations(client, self._keys, shape, pinned=generation)
         self._positions = StoredPositions(client, self._generations)
-        self._queries = Queries(client, self._keys, self._format, self._generations)
+        self._reader = Reader(client, self._keys, self._generations.first)
         # `Projecting` hands its events straight to this part, which also takes several at once.
         self.writer = Writer(client, self._keys, self._format, self._generations, tell)
 
@@ -143,30 +143,66 @@ class ProjectionStore:
         `entries` names entries to read of each document, and `extra_key` a string in Valkey outside the projection.
         Results are cached and shared between callers, so do not modify them.
         """
-        return self._queries.read(kind, wanted, reference=reference, whole=whole, entry_names=entries, extra_key=extra_key)
+        return self._reader.read(kind, wanted, reference=reference, whole=whole, entry_names=entries, extra_key=extra_key)
 
     def documents(self, kind: str, aggregate_ids: Sequence[str]) -> list[Document | None]:
         """Return these documents with all their parts, and None for each missing one."""
-        return self._queries.documents(kind, aggregate_ids)
+        if not aggregate_ids:
+            return []
+        with guarded():
+            keys = self._generations.current_keys()
+            all_keys = [keys.document(kind, aggregate_id) for aggregate_id in aggregate_ids]
+            texts = cast("list[str | None]", self._client.mget([key for its_keys in all_keys for key in its_keys.parts]))
+            size = 1 + len(self._format.apart)
+            documents = [self._format.join(texts[start : start + size]) for start in range(0, len(texts), size)]
+            if self._format.has_entries and not self._format.lazy_entries:
+                entries_keys = [its_keys.entries for its_keys in all_keys]
+                entries.load_all(self._client, dict(zip(entries_keys, documents, strict=True)))
+        return documents
 
     def cutoff(self, kind: str) -> Cutoff | None:
         """Return how far the documents of this kind have been evicted, or None if none was."""
-        return self._queries.cutoff(kind)
+        with guarded():
+            key = self._generations.current_keys().cutoff(kind)
+            return Cutoff.parse(cast("str | None", self._client.get(key)))
 
     def count_from(self, index: str, lowest_id: int) -> int:
         """Count the ids from `lowest_id` on in an index whose scores are all equal."""
-        return self._queries.count_from(index, lowest_id)
+        with guarded():
+            key = self._generations.current_keys().index(index)
+            return int(self._client.zlexcount(key, f"[{index_member(str(lowest_id))}", "+"))
 
     def scan(self, kind: str, cursor: str | None, count: int) -> tuple[list[str], str | None]:
         """Scan about `count` keys of Valkey, and return the ids of the documents among them, with the next cursor.
 
         The cursor is None at the start and at the end. A document that exists throughout a scan is returned at least once.
         """
-        return self._queries.scan(kind, cursor, count)
+        with guarded():
+            names = self._generations.current_keys()
+            reply = self._client.scan(int(cursor or 0), match=names.part_pattern("document", kind), count=count)
+        next_cursor, keys = cast("tuple[int, list[str]]", reply)
+        prefix = names.part_prefix("document", kind)
+        return [key.removeprefix(prefix) for key in keys], str(next_cursor) if next_cursor else None
 
     def misplaced(self, kind: str, changes: Mapping[str, Change]) -> set[str]:
         """Return the ids whose stored document equals the one in `changes`, but has other places in the indexes."""
-        return self._queries.misplaced(kind, changes)
+        if not changes:
+            return set()
+        with guarded():
+            keys = self._generations.current_keys()
+            # Read in one transaction, or a concurrent event could make a document and its places seem to disagree.
+            pipe = self._client.pipeline(transaction=True)
+            for aggregate_id, change in changes.items():
+                pipe.mget(keys.document(kind, aggregate_id).parts)
+                for index in change.places:
+                    pipe.zscore(keys.index(index), index_member(aggregate_id))
+            replies = iter(pipe.execute())
+        misplaced_ids = set()
+        for aggregate_id, change in changes.items():
+            texts, scores = next(replies), {index: next(replies) for index in change.places}
+            if self._format.join(texts) == self._format.without_entries(change.document) and scores != change.places:
+                misplaced_ids.add(aggregate_id)
+        return misplaced_ids
 
     # Changes without an event.
 
