@@ -1,4 +1,4 @@
-"""Loads an article's likers from the article service in the background, and drops those that are wrong (see `likers`).
+"""Loads an article's likers from the article service in the background, page by page.
 
 The events do not tell who likes an article after a purge and a rebuild, an eviction, or a gap in their versions. Each page is
 stored with the cursor of the next, so any process continues a load that has stopped, at the article's next read by a member.
@@ -6,22 +6,19 @@ stored with the cursor of the next, so any process continues a load that has sto
 
 import logging
 import threading
-from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from typing import cast
 
 from django.conf import settings
 from servicekit.consuming import DependencyDown
-from servicekit.projections import Change, ProjectionStore
+from servicekit.projections import ProjectionStore
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 
-from read_view import likers, projection
-from read_view.documents import Document
-from read_view.likers import STATE, LikerPage
-from read_view.projection import ARTICLE
+from read_view import liker_store
+from read_view.likers import LikerPage
 
 log = logging.getLogger(__name__)
 QUEUED_MAX = 100  # How many articles may wait for their load. Further ones are left to their next read.
@@ -63,14 +60,13 @@ class LikerLoader:
 
     def load(self, article_id: str) -> None:
         """Load up to PAGES_MAX of the missing pages. Raises Unavailable or DependencyDown if a service or Valkey is down."""
-        drop_wrong(self._store, [article_id])
-        [found] = self._store.read(ARTICLE, [article_id], entries=[STATE]).found
-        cursor = found.entries[STATE]["cursor"] if STATE in found.entries else None
-        if STATE in found.entries and cursor is None:  # All pages are there.
+        liker_store.drop_wrong(self._store, [article_id])
+        has_all_pages, cursor = liker_store.progress(self._store, article_id)
+        if has_all_pages:
             return
         for _ in range(PAGES_MAX):
             page = self._fetch(article_id, cursor)
-            is_stored = self._store_page(article_id, cursor, page)
+            is_stored = liker_store.add_page(self._store, article_id, cursor, page)
             cursor = page["next_cursor"]
             if not is_stored or cursor is None:
                 return
@@ -81,28 +77,3 @@ class LikerLoader:
         if response is None:  # The article has just been deleted.
             raise Unavailable(f"nothing found at {url}")
         return cast("LikerPage", response)
-
-    def _store_page(self, article_id: str, cursor: str | None, page: LikerPage) -> bool:
-        """Return False if the page does not fit, because an event or another process came first."""
-        change = None
-
-        def decide(document: Document | None) -> Change | None:
-            nonlocal change
-            with_page = likers.take_page(document, cursor, page) if document is not None else None
-            change = projection.change(with_page) if with_page is not None else None
-            return change
-
-        self._store.merge(ARTICLE, article_id, decide, needs=lambda _: [STATE])
-        return change is not None
-
-
-def drop_wrong(store: ProjectionStore, article_ids: Sequence[str]) -> None:
-    """Drop the likers of those articles whose count they contradict. It reads only their number, and not their ids."""
-    for found in store.read(ARTICLE, article_ids, entries=[STATE]).found:
-        if likers.are_wrong(found):
-            log.info("dropped the likers of article %s, which disagree with its count", found.id)
-            store.merge(ARTICLE, found.id, _without_likers)
-
-
-def _without_likers(document: Document | None) -> Change | None:
-    return Change(document, drops_entries=True) if document is not None else None

@@ -10,7 +10,7 @@ from servicekit.projections import configured_projection, is_read, live_store
 from servicekit.projections.comparing import Comparison, OwnerEndpoint
 
 from read_view import projection
-from read_view.liker_loading import drop_wrong
+from read_view.liker_store import drop_wrong
 
 log = logging.getLogger(__name__)
 # How many articles keep their whole text in Valkey. An older text is fetched from the article service when somebody reads it.
