@@ -48,6 +48,12 @@ def test_correction_spares_an_edited_a_deleted_and_a_members_article():
         repairing.articles_repair([CORRECTION | {"id": "5"}])
 
 
+def test_refused_records_change_nothing():
+    with pytest.raises(ValidationError, match="not imported"):
+        repairing.articles_repair([CORRECTION, CORRECTION | {"id": "5"}])
+    assert Article.objects.get(id=ID).version == 1
+
+
 @pytest.mark.parametrize("change", [None, "comment", "like", "edit", "pin"])
 def test_removal_spares_an_article_that_was_touched_meanwhile(change, monkeypatch):
     monkeypatch.setattr(repairing._neighbours, "get", lambda url: {"comment_count": int(change == "comment")})

@@ -54,8 +54,9 @@ def test_removal_spares_comments_while_a_member_has_answered_them():
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_repair_refuses_the_comment_of_a_member():
+def test_repair_refuses_the_comment_of_a_member_before_it_changes_anything():
     answer = comment_create(article_id=POST, parent_id=None, content="Yes", writer_id=9)
     with pytest.raises(ValidationError, match="not imported"):
-        comments_repair([CORRECTION | {"id": str(answer.id)}])
+        comments_repair([CORRECTION, CORRECTION | {"id": str(answer.id)}])
     assert Comment.objects.get(id=answer.id).content == "Yes"
+    assert Comment.objects.get(id=FIRST).content == "Bring"

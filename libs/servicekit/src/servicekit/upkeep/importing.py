@@ -10,7 +10,13 @@ from typing import Any, ClassVar
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DataError, IntegrityError
+from django.db.models import F
+from django.db.models.lookups import Exact
+from rest_framework import serializers
 from rest_framework.exceptions import ValidationError
+
+from servicekit.ids import IMPORT_MARK, IMPORT_STEP, is_imported
+from servicekit.rest.fields import IdField
 
 BATCH = 100  # Other writers wait for a batch's transaction.
 
@@ -61,6 +67,24 @@ class StoredText:
     is_liked: bool = False
     is_moderated: bool = False  # Hidden, locked or pinned by staff.
     is_deleted: bool = False  # Only a placeholder is left, because it has replies.
+
+
+def has_imported_id(field: str) -> Exact:
+    """Return the filter for rows in whose `field` is an id that `is_imported`."""
+    return Exact(F(field).bitand(IMPORT_STEP - 1), IMPORT_MARK)
+
+
+class RepairSerializer(serializers.Serializer[Any]):
+    """What all corrections of imported texts have. A subclass adds the fields of its text."""
+
+    id = IdField()
+    remove = serializers.BooleanField(default=False)
+    writer_id = IdField(required=False)
+
+    def validate_id(self, text_id: int) -> int:
+        if not is_imported(text_id):
+            raise ValidationError(f"{text_id} was not imported from an archive")
+        return text_id
 
 
 class RepairCommand(ImportCommand):

@@ -8,13 +8,10 @@ from typing import Any
 
 from board_events.fields import POST_TEXTS
 from django.conf import settings
-from django.db.models import F
 from rest_framework import serializers
-from servicekit.ids import IMPORT_MARK, IMPORT_STEP, is_imported
 from servicekit.outbox import publish, unit_of_work
-from servicekit.rest.fields import IdField
 from servicekit.rest.neighbours import Neighbours
-from servicekit.upkeep.importing import BATCH, StoredText
+from servicekit.upkeep.importing import BATCH, RepairSerializer, StoredText, has_imported_id
 
 from article import audiences, events
 from article.models import CONTENT_MAX, TITLE_MAX, Article
@@ -23,18 +20,15 @@ from article.services import erase
 _neighbours = Neighbours(1, timeout_seconds=10.0, as_service=True)
 
 
-class RepairInput(serializers.Serializer[Any]):
+class RepairInput(RepairSerializer):
     """The right values of an article, or `remove` for one that has been imported again as a comment."""
 
-    id = IdField()
-    remove = serializers.BooleanField(default=False)
     title = serializers.CharField(max_length=TITLE_MAX, required=False)
     content = serializers.CharField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False, required=False)
-    writer_id = IdField(required=False)
 
 
 def imported_texts() -> Iterator[StoredText]:
-    articles = Article.objects.alias(mark=F("id").bitand(IMPORT_STEP - 1)).filter(mark=IMPORT_MARK)
+    articles = Article.objects.filter(has_imported_id("id"))
     return map(_stored_text, articles.iterator(BATCH))
 
 
@@ -57,8 +51,6 @@ def articles_repair(records: Iterable[dict[str, Any]]) -> int:
     count = 0
     for fields in serializer.validated_data:
         article_id = fields.pop("id")
-        if not is_imported(article_id):
-            raise serializers.ValidationError(f"article {article_id} was not imported from an archive")
         if fields.pop("remove"):
             _remove(article_id)
         elif _correct(article_id, fields):

@@ -6,32 +6,26 @@ The import decides from a listing that may be minutes old, so each condition is 
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from django.db.models import F
 from rest_framework import serializers
-from servicekit.ids import IMPORT_MARK, IMPORT_STEP, is_imported
+from servicekit.ids import is_imported
 from servicekit.outbox import publish, unit_of_work
-from servicekit.rest.fields import IdField
 from servicekit.rest.problems import NotFound
-from servicekit.upkeep.importing import BATCH, StoredText
+from servicekit.upkeep.importing import BATCH, RepairSerializer, StoredText, has_imported_id
 
 from comment import events
 from comment.models import CONTENT_MAX, Comment, Thread
 from comment.services import comment_for_update, erase
 
 
-class RepairInput(serializers.Serializer[Any]):
+class RepairInput(RepairSerializer):
     """The right values of a comment, or `remove` for one that has been imported again into another thread."""
 
-    id = IdField()
-    remove = serializers.BooleanField(default=False)
     content = serializers.CharField(max_length=CONTENT_MAX, trim_whitespace=False, required=False)
-    writer_id = IdField(required=False)
 
 
 def imported_texts() -> Iterator[StoredText]:
     """Yield all comments on imported articles, including those that members have written."""
-    comments = Comment.objects.alias(mark=F("article_id").bitand(IMPORT_STEP - 1)).filter(mark=IMPORT_MARK)
-    for comment in comments.iterator(BATCH):
+    for comment in Comment.objects.filter(has_imported_id("article_id")).iterator(BATCH):
         yield StoredText(
             id=comment.id,
             writer_id=comment.writer_id,
@@ -44,38 +38,34 @@ def imported_texts() -> Iterator[StoredText]:
 
 
 def comments_repair(records: Iterable[dict[str, Any]]) -> int:
-    """Apply the records, and return how many comments were corrected. Raises ValidationError."""
+    """Apply the records, and return how many comments were corrected, without the removed ones. Raises ValidationError."""
     serializer = RepairInput(data=list(records), many=True)
     serializer.is_valid(raise_exception=True)
-    return sum(_repair(fields) for fields in serializer.validated_data)
+    corrected_count = 0
+    for fields in serializer.validated_data:
+        with unit_of_work():
+            try:
+                thread, comment = comment_for_update(fields.pop("id"))
+            except NotFound:
+                continue
+            if comment.modified_at is not None:  # Its author has edited it.
+                continue
+            if fields.pop("remove"):
+                _remove(comment, thread)
+            elif any(getattr(comment, name) != value for name, value in fields.items()):
+                _correct(comment, thread, fields)
+                corrected_count += 1
+    return corrected_count
 
 
-def _repair(fields: dict[str, Any]) -> bool:
-    comment_id = fields.pop("id")
-    if not is_imported(comment_id):
-        raise serializers.ValidationError(f"comment {comment_id} was not imported from an archive")
-    with unit_of_work():
-        try:
-            thread, comment = comment_for_update(comment_id)
-        except NotFound:
-            return False
-        if comment.modified_at is not None:
-            return False
-        if not fields.pop("remove"):
-            return _correct(comment, thread, fields)
-        if not comment.hidden_reason and not _has_answer_of_member(comment):
-            erase(comment, thread)
-    return False
-
-
-def _has_answer_of_member(comment: Comment) -> bool:
+def _remove(comment: Comment, thread: Thread) -> None:
+    """Erase the comment, unless staff have hidden it or a member has answered below it."""
     below = Comment.objects.filter(article_id=comment.article_id, path__startswith=comment.path)
-    return not all(map(is_imported, below.values_list("id", flat=True)))
+    if not comment.hidden_reason and not below.exclude(has_imported_id("id")).exists():
+        erase(comment, thread)
 
 
-def _correct(comment: Comment, thread: Thread, fields: dict[str, Any]) -> bool:
-    if all(getattr(comment, name) == value for name, value in fields.items()):
-        return False
+def _correct(comment: Comment, thread: Thread, fields: dict[str, Any]) -> None:
     for name, value in fields.items():
         setattr(comment, name, value)
     comment.version += 1
@@ -87,4 +77,3 @@ def _correct(comment: Comment, thread: Thread, fields: dict[str, Any]) -> bool:
         thread.change()
         publish(make_event(comment, thread))
     thread.save()
-    return True
