@@ -17,7 +17,7 @@ from redis.commands.core import CoreCommands
 from servicekit.runtime.valkey_names import Note
 
 ROOT = Path(__file__).resolve().parents[2]
-SOURCES = ("services/*/src", "libs/servicekit/src", "libs/rules/src", "cli/src")
+SOURCES = ("services/*/src", "libs/servicekit/src", "libs/events/src", "libs/rules/src", "cli/src")
 FILES = sorted(path for source in SOURCES for path in ROOT.glob(f"{source}/**/*.py"))
 SETTINGS = {path.parent.name: path.read_text("utf-8") for path in ROOT.glob("services/*/src/*/settings.py")}
 CHOICES = {
@@ -67,17 +67,17 @@ def collisions(names: Mapping[str, str]) -> set[tuple[str, str]]:
 
 
 def test_no_two_names_can_be_equal() -> None:
-    assert {"board_web.PAGES_OPEN", "board_rules.READING", "runtime.SERVICE_KEY"} <= NAMES.keys()
+    assert {"base.PAGES_OPEN", "board_rules.READING", "runtime.SERVICE_KEY"} <= NAMES.keys()
     assert collisions(NAMES) == set()
 
 
 @pytest.mark.parametrize(
     ("name", "taken_by"),
     [
-        ("board_web:pages-open", "board_web.PAGES_OPEN"),
-        ("board_web:viewers:all", "board_web.POST_VIEWERS"),
-        ("board_web:seen:{board_id}:by-{member_id}", "board_web.SEEN_BY_READER"),
-        ("board_web:offsets:1:{kind}-10", "board_web.OFFSET_SAMPLES"),
+        ("board_web:pages-open", "base.PAGES_OPEN"),
+        ("board_web:viewers:all", "base.POST_VIEWERS"),
+        ("board_web:seen:{board_id}:by-{member_id}", "base.SEEN_BY_READER"),
+        ("board_web:offsets:1:{kind}-10", "base.OFFSET_SAMPLES"),
         ("{service}:unseen", "board_rules.UNSEEN_COUNTS"),
         ("popular:comparison", "runtime.PROJECTION_NOTE"),
         ("read_view:3.1:tags", "runtime.PROJECTION_GENERATION"),
