@@ -101,8 +101,8 @@ def without_each_cache(board, article_id, member, rounds):
                 stack.enter_context(patch.object(*patches[name]))
             client.get(f"/a/{article_id}")
             store.store.restart()
-            sent, request = [], http._http.request
-            stack.enter_context(patch.object(http._http, "request", lambda *a, **k: sent.append(a) or request(*a, **k)))
+            sent, request = [], http._neighbours.request
+            stack.enter_context(patch.object(http._neighbours, "request", lambda *a, **k: sent.append(a) or request(*a, **k)))
             for _ in range(VIEWS):
                 if "a comment" in case:
                     board.made("comment", "PATCH", f"comments/{first}", {"content": f"edit {next(edits)}"}, by=0)

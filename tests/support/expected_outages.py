@@ -14,8 +14,7 @@ _MISSING_SERVICE = Expectation(
     "*",
     r"(no answer|the origin does not answer): (NewConnectionError|ProtocolError)"
     r"|answered 502: the service \S+ does not answer( \[|$)"
-    r"|answered 503: (the \S+ service does not respond, and it is not known|neither the article service nor read-view says)"
-    r"|did not send its OpenAPI document: .*Connection (refused|aborted)",
+    r"|answered 503: (the \S+ service does not respond, and it is not known|neither the article service nor read-view says)",
 )
 # Processes start and stop side by side, so one may find another missing. This excuses only the lines of `up` and `down`.
 START_AND_STOP = (

@@ -20,7 +20,7 @@ from read_view import owners as owners_module
 from read_view.owners import OwningServices
 from servicekit.correlation import correlated
 from servicekit.projections.reads import Ranking
-from servicekit.rest import neighbours
+from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 from waiting import wait_until
 
@@ -117,7 +117,7 @@ def test_article_is_returned_without_counts_while_the_comment_service_is_down(se
 
 @pytest.mark.ci
 def test_timeout_opens_the_circuit_breaker(services, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(neighbours, "TIMEOUT_SECONDS", 0.6)
+    monkeypatch.setattr(services, "_neighbours", Neighbours(2, timeout=0.6))
     monkeypatch.setattr(services._breaker, "open_seconds", 60.0)
     owners.know(history())
     gate = threading.Event()
@@ -165,7 +165,7 @@ def test_caller_waits_no_longer_than_the_overall_timeout(services, owners: FakeO
 def test_hanging_comment_service_delays_only_the_first_request(
     services, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(neighbours, "TIMEOUT_SECONDS", 0.6)
+    monkeypatch.setattr(services, "_neighbours", Neighbours(2, timeout=0.6))
     monkeypatch.setattr(services._breaker, "open_seconds", 60.0)
     owners.know(history(100), history(101))
     gate = threading.Event()

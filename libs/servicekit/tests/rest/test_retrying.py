@@ -5,11 +5,12 @@
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 from unittest.mock import Mock
 
 import pytest
 from servicekit.rest.neighbours import Neighbours
-from servicekit.rest.retrying import with_reconnect
+from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 from urllib3.exceptions import NewConnectionError, ProtocolError, ReadTimeoutError
 
 
@@ -25,16 +26,21 @@ def test_a_read_is_sent_again_on_a_new_connection() -> None:
 
 
 @pytest.mark.parametrize(
-    ("error", "is_idempotent", "attempts"),
+    ("error", "method", "options", "attempts"),
     [
-        (ProtocolError(), False, 1),
-        (ProtocolError(), True, 2),
-        (NewConnectionError(None, ""), False, 2),
-        (ReadTimeoutError(None, "", ""), True, 1),
+        (ProtocolError(), "POST", {}, 1),
+        (ProtocolError(), "POST", {"headers": {IDEMPOTENCY_HEADER: "key"}}, 2),
+        (ProtocolError(), "PUT", {}, 2),
+        (NewConnectionError(None, ""), "POST", {}, 2),
+        (NewConnectionError(None, ""), "GET", {"retry": False}, 1),
+        (ReadTimeoutError(None, "", ""), "GET", {}, 1),
     ],
 )
-def test_request_is_retried_once_and_only_if_that_is_safe(error: Exception, is_idempotent: bool, attempts: int) -> None:
-    send = Mock(side_effect=error)
-    with pytest.raises(type(error)):
-        with_reconnect(send, is_idempotent=is_idempotent)
+def test_request_is_retried_once_and_only_if_that_is_safe(
+    error: Exception, method: str, options: dict[str, Any], attempts: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("urllib3.PoolManager.urlopen", send := Mock(side_effect=error))
+    with pytest.raises(Unavailable, match=type(error).__name__) as raised:
+        Neighbours(1).request(method, "http://127.0.0.1/", **options)
+    assert raised.value.__cause__ is error
     assert send.call_count == attempts

@@ -16,7 +16,7 @@ from article import selectors, services, writers
 from article.models import Article
 
 _BATCH_SECONDS = 2.0  # A batch ends early after this time, because each of its articles may wait for the comment service.
-_neighbours = Neighbours(WEB_THREADS, timeout_seconds=2.0, as_service=True)  # It times out before web's request does.
+_neighbours = Neighbours(WEB_THREADS, timeout=2.0, as_service=True)  # It times out before web's request does.
 
 
 def article_remove(*, article_id: int, by: Caller, reason: str, if_match: str | None) -> None:

@@ -1,4 +1,4 @@
-"""Creates the pools of keep-alive connections through which one service calls another.
+"""The pools of keep-alive connections through which one service calls another.
 
 A response to HEAD, a 204 and a 304 end with their headers (RFC 9112, 6.3), but some servers send a body all the same. If that
 arrives late, the next request on the connection reads it as its own response, and fails although the service has handled it. So
@@ -35,11 +35,4 @@ class _TlsPool(urllib3.HTTPSConnectionPool):
     ConnectionCls = _TlsConnection
 
 
-def pool_manager(connections: int, timeout: urllib3.Timeout | None = None) -> urllib3.PoolManager:
-    """Return an HTTP client that keeps this many connections to each service, and neither retries nor follows redirects.
-
-    Without a `timeout`, each request must name its own.
-    """
-    manager = urllib3.PoolManager(maxsize=connections, retries=False, timeout=timeout)
-    manager.pool_classes_by_scheme = {"http": _Pool, "https": _TlsPool}
-    return manager
+POOL_CLASSES = {"http": _Pool, "https": _TlsPool}

@@ -17,7 +17,7 @@ from article import audiences, events
 from article.models import CONTENT_MAX, TITLE_MAX, Article
 from article.services import erase
 
-_neighbours = Neighbours(1, timeout_seconds=10.0, as_service=True)
+_neighbours = Neighbours(1, timeout=10.0, as_service=True)
 
 
 class RepairInput(RepairSerializer):

@@ -5,6 +5,7 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_services import BoardServices, Question
@@ -13,6 +14,7 @@ from board_web.gateway.routing import routes
 from board_web.shared.clients import http
 from board_web.shared.ui.content_security import POLICY
 from page_visitor import Visitor
+from urllib3.exceptions import NewConnectionError, ReadTimeoutError
 from waiting import wait_until
 
 POPULAR = {"paths": {"/v1/popular": {"get": {"operationId": "popular_retrieve"}}}}
@@ -69,6 +71,15 @@ def test_a_slow_service_gives_503_until_its_document_has_arrived(guest: Visitor,
         assert "/v1/popular" in openapi(guest)["paths"]
     finally:
         permits.release(2)
+
+
+@pytest.mark.parametrize(("error", "status"), [(ReadTimeoutError(None, "", ""), 503), (NewConnectionError(None, ""), 200)])
+def test_only_a_read_timeout_counts_as_slow(
+    error: Exception, status: int, monkeypatch: pytest.MonkeyPatch, guest: Visitor
+) -> None:
+    monkeypatch.setattr("urllib3.PoolManager.urlopen", send := Mock(side_effect=error))
+    assert guest.get("/api/openapi.json").status == status
+    assert sum(call.args[1].endswith("/v1/openapi") for call in send.call_args_list) == 1
 
 
 def test_requests_share_the_fetched_documents(guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -22,7 +22,7 @@ class Service:
         self.hangs = True
         self.asked = 0
 
-    def request(self, *args: Any, **kwargs: Any) -> Any:
+    def urlopen(self, *args: Any, **kwargs: Any) -> Any:
         self.asked += 1
         if self.hangs:
             raise urllib3.exceptions.ReadTimeoutError(None, URL, "too slow")  # type: ignore[arg-type]
@@ -32,7 +32,7 @@ class Service:
 @pytest.fixture
 def service(monkeypatch: pytest.MonkeyPatch) -> Service:
     service = Service()
-    monkeypatch.setattr(http, "_http", service)
+    monkeypatch.setattr(http._neighbours, "_http", service)
     monkeypatch.setattr(http, "_breaker", circuit_breaker.CircuitBreaker(http.FAILURES_MAX, http.OPEN_SECONDS))
     return service
 

@@ -17,7 +17,7 @@ import urllib3
 from django.utils.translation import override
 from drf_spectacular.generators import SchemaGenerator
 from drf_spectacular.renderers import OpenApiJsonRenderer
-from servicekit.rest.connections import pool_manager
+from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 
 from board_web.gateway.routing import routes
@@ -96,15 +96,17 @@ class Documents:
 
 def _fetch(service: routes.Service) -> str:
     """This avoids `http.ask`, whose short timeout and circuit breaker make a slow service look like one that is down."""
+    url = f"{service.url}/v1/openapi"
     try:
-        with pool_manager(1, _TIMEOUT) as client:
-            response = client.request("GET", f"{service.url}/v1/openapi", headers={"Accept": "application/json"})
+        response = Neighbours(1, _TIMEOUT).request("GET", url, headers={"Accept": "application/json"}, retry=False)
         if response.status == HTTPStatus.SERVICE_UNAVAILABLE and "Retry-After" in response.headers:
             raise _Slow("it is overloaded")
         document = response.json()
-    except urllib3.exceptions.ReadTimeoutError as error:
-        raise _Slow("no response in time") from error
-    except (urllib3.exceptions.HTTPError, ValueError) as error:
+    except Unavailable as error:
+        if isinstance(error.__cause__, urllib3.exceptions.ReadTimeoutError):
+            raise _Slow("no response in time") from error
+        raise
+    except ValueError as error:
         raise Unavailable(str(error)) from error
     if not isinstance(document, dict) or not isinstance(document.get("paths"), dict):
         raise Unavailable(f"the response, with status {response.status}, has no `paths`")

@@ -12,7 +12,7 @@ from functools import partial
 from http.client import HTTP_PORT, HTTPS_PORT
 from urllib.parse import urlsplit
 
-from servicekit.rest.retrying import IDEMPOTENT_METHODS
+from servicekit.rest.neighbours import IDEMPOTENT_METHODS
 from servicekit.serving.elastic_threads import ElasticThreads
 
 from board_web.gateway.routing.connection import BadGateway, Connection, Response

@@ -1,4 +1,4 @@
-"""Sends HTTP requests to the other services: with the member's token, timeouts and a circuit breaker, and concurrently.
+"""Adds to servicekit's HTTP client what pages need: the member's token, a circuit breaker, `Refused`, and concurrent requests.
 
 The individual API calls are in `board.py`.
 """
@@ -10,20 +10,15 @@ from concurrent.futures import Future
 from contextvars import copy_context
 from dataclasses import dataclass
 from datetime import timedelta
-from functools import partial
 from http import HTTPStatus
 from typing import Any, TypeVar
-from urllib.parse import urlencode
 
 import urllib3
-from servicekit.correlation import HEADER, require_id
-from servicekit.rest.connections import pool_manager
 from servicekit.rest.identity import KEYWORD
+from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
-from servicekit.rest.retrying import IDEMPOTENT_METHODS, with_reconnect
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.serving.elastic_threads import ElasticThreads
-from servicekit.telemetry import tracing
 
 from board_web.accounts import keys
 from board_web.accounts.models import User
@@ -41,7 +36,7 @@ REFUSALS = range(400, 500)
 FAILURES_MAX = 3
 OPEN_SECONDS = 2.0
 
-_http = pool_manager(CONNECTIONS, TIMEOUT)
+_neighbours = Neighbours(CONNECTIONS, TIMEOUT)
 _threads = ElasticThreads(CONNECTIONS, "upstream")
 _breaker = CircuitBreaker(FAILURES_MAX, OPEN_SECONDS)
 
@@ -94,19 +89,17 @@ def ask(
         raise Unavailable(f"{service} is off")
     if method == "GET" and _breaker.is_open(service):
         raise Unavailable(f"{service} has not answered lately")
-    sent = {HEADER: require_id(), **(headers or {})}  # The correlation id, which ties together the logs of one request.
+    sent = dict(headers or {})
     if user is None and method == "GET" and "Authorization" not in sent:
         user = reader.user()
     if user is not None:
         sent["Authorization"] = f"{KEYWORD} {keys.recent_token_for(user, TOKEN_LIFETIME)}"
-    parameters = urlencode({name: value for name, value in (query or {}).items() if value is not None})
-    send = partial(_http.request, method, f"{url}?{parameters}" if parameters else url, json=body, headers=sent)
+    parameters = {name: value for name, value in (query or {}).items() if value is not None}
     try:
-        with tracing.client_span(method, url, sent):
-            response = with_reconnect(send, is_idempotent=method in IDEMPOTENT_METHODS or IDEMPOTENCY_HEADER in sent)
-    except urllib3.exceptions.HTTPError as error:
+        response = _neighbours.request(method, url, query=parameters, body=body, headers=sent)
+    except Unavailable as error:
         _breaker.record_failure(service)
-        log.warning("no answer: %s at %s %s", type(error).__name__, method, url)
+        log.warning("no answer: %s at %s %s", type(error.__cause__).__name__, method, url)
         raise Unavailable(f"no answer at {method} {url}") from error
     _breaker.record_success(service)
     try:
