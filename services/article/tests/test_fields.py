@@ -14,7 +14,7 @@ from typing import Any
 import field_decisions
 import pytest
 from article import events, services
-from article.api import articles
+from article.api import serializers
 from article.models import Article
 from article.upkeep.importing import articles_import
 from article.upkeep.republishing import Articles
@@ -66,7 +66,7 @@ def test_the_model_has_every_field() -> None:
     undeclared = {field.attname for field in Article._meta.fields} - set(Post.__annotations__)
     assert not undeclared, f"if the author chooses {undeclared}, {DECLARE}; otherwise declare it in Post there"
     event_fields = CATALOG[types.CREATED].schema(max(CATALOG[types.CREATED].versions))["properties"]
-    inputs = {*articles.ArticleCreateInput().fields, *articles.ArticleUpdateInput().fields}
+    inputs = {*serializers.ArticleCreateInput().fields, *serializers.ArticleUpdateInput().fields}
     missing = {*Post.__annotations__, *event_fields, *inputs} - field_decisions.stored_names(Article) - NOT_STORED - IN_THE_LOG
     assert not missing, (
         f"add {missing} to Article in services/article/src/article/models.py, or if it is derived, to NOT_STORED {HERE}"
@@ -84,15 +84,18 @@ def test_the_migrations_have_every_text() -> None:
 
 
 def test_the_serializers_have_every_field() -> None:
-    differ = "services/article/src/article/api/articles.py and libs/events/src/board_events/fields.py differ"
-    assert set(articles.ArticleOutput().fields) == set(Post.__annotations__), differ
-    assert set(articles.ShortItemOutput().fields) == {*PostSummary.__annotations__, "excerpt"}, differ
-    for serializer in (articles.ArticleCreateInput, articles.ArticleUpdateInput):
+    differ = "services/article/src/article/api/serializers.py and libs/events/src/board_events/fields.py differ"
+    assert set(serializers.ArticleOutput().fields) == set(Post.__annotations__), differ
+    assert set(serializers.ShortItemOutput().fields) == {*PostSummary.__annotations__, "excerpt"}, differ
+    for serializer in (serializers.ArticleCreateInput, serializers.ArticleUpdateInput):
         assert {*POST_TEXTS, *POST_ATTRIBUTES} <= set(serializer().fields), f"{serializer.__name__} lacks a field: {differ}"
 
 
 def test_the_api_the_table_and_the_events_allow_the_same_lengths() -> None:
-    for serializer, event_type in ((articles.ArticleCreateInput, types.CREATED), (articles.ArticleUpdateInput, types.UPDATED)):
+    for serializer, event_type in (
+        (serializers.ArticleCreateInput, types.CREATED),
+        (serializers.ArticleUpdateInput, types.UPDATED),
+    ):
         schema = CATALOG[event_type].schema(max(CATALOG[event_type].versions))["properties"]
         for name in POST_TEXTS:
             assert serializer().fields[name].max_length == schema[name]["maxLength"], name
@@ -173,7 +176,7 @@ def test_every_exported_field_is_imported_or_left_out_on_purpose(database: Any) 
 
 @on_sqlite
 def test_a_repeated_key_is_refused_if_any_field_differs(database: Any) -> None:
-    fields = {name: field for name, field in articles.ArticleCreateInput().fields.items() if name not in NOT_COMPARED}
+    fields = {name: field for name, field in serializers.ArticleCreateInput().fields.items() if name not in NOT_COMPARED}
     ignored = field_decisions.not_compared(fields, client_of(5), "/v1/articles", {"board_id": "1", **TEXTS}, EXAMPLES)
     assert not ignored, (
         f"A repeated Idempotency-Key returns the first post although {ignored} differs. Either {DECLARE}, or add it to "

@@ -110,7 +110,7 @@ def test_document_marks_the_operations_that_need_a_token(document: Any) -> None:
 )
 def test_document_and_serializer_accept_the_same_edits(document: Any, change: dict[str, Any], is_right: bool) -> None:
     assert document["paths"]["/v1/articles/{article_id}"]["patch"]["requestBody"]["required"] is True
-    from article.api.articles import ArticleUpdateInput
+    from article.api.serializers import ArticleUpdateInput
     from jsonschema import Draft202012Validator
 
     schema = document["components"]["schemas"]["ArticleUpdateInput"] | {"components": document["components"]}

@@ -15,7 +15,7 @@ from board_events.catalog import CATALOG
 from board_events.fields import COMMENT_TEXTS
 from board_events.fields import Comment as Declared
 from comment import events
-from comment.api import comments
+from comment.api import serializers
 from comment.models import Comment, Thread
 from comment.upkeep.importing import comments_import
 from comment.upkeep.republishing import Comments, Threads
@@ -56,11 +56,11 @@ def last_event() -> dict[str, Any]:
 
 def test_the_model_and_the_serializer_have_every_field() -> None:
     declared = set(Declared.__annotations__)
-    differ = "services/comment/src/comment/api/comments.py and libs/events/src/board_events/fields.py differ"
-    assert set(comments.CommentOutput().fields) == declared, differ
+    differ = "services/comment/src/comment/api/serializers.py and libs/events/src/board_events/fields.py differ"
+    assert set(serializers.CommentOutput().fields) == declared, differ
     undeclared = {field.attname for field in Comment._meta.fields} - declared - {"path"}  # The API has the depth instead.
     assert not undeclared, f"declare {undeclared} in Comment in libs/events/src/board_events/fields.py"
-    used = declared | {*comments.CommentCreateInput().fields, *comments.CommentUpdateInput().fields}
+    used = declared | {*serializers.CommentCreateInput().fields, *serializers.CommentUpdateInput().fields}
     for event_type in (types.CREATED, types.UPDATED):
         used |= CATALOG[event_type].schema(max(CATALOG[event_type].versions))["properties"].keys()
     missing = used - field_decisions.stored_names(Comment) - NOT_STORED - IN_THE_LOG
@@ -146,7 +146,7 @@ def test_every_exported_field_is_imported_or_left_out_on_purpose(database: Any) 
 
 @on_sqlite
 def test_a_repeated_key_is_refused_if_any_field_differs(database: Any) -> None:
-    fields = {name: field for name, field in comments.CommentCreateInput().fields.items() if name not in NOT_COMPARED}
+    fields = {name: field for name, field in serializers.CommentCreateInput().fields.items() if name not in NOT_COMPARED}
     ignored = field_decisions.not_compared(fields, client_of(5), "/v1/comments", {"article_id": "1", **TEXTS}, EXAMPLES)
     assert not ignored, (
         f"A repeated Idempotency-Key returns the first comment although {ignored} differs. Add it to _payload in "

@@ -12,7 +12,7 @@ register_converter(IdConverter, "id")
 
 # Rules: OPEN is for everybody, POSTS shows only the boards that the caller may read, OWN needs a login, STAFF needs staff.
 urlpatterns = [
-    path("v1/boards", declare(Rule.POSTS, articles.BoardsView.as_view())),
+    path("v1/boards", declare(Rule.POSTS, boards.BoardsView.as_view())),
     path("v1/boards/<id:board_id>", declare(Rule.STAFF, boards.BoardView.as_view())),
     path("v1/articles", declare(Rule.POSTS, articles.ArticlesView.as_view())),
     path("v1/articles/states", declare(Rule.POSTS, articles.StatesView.as_view())),

@@ -1,23 +1,18 @@
-"""The REST API for boards, articles and likes: DRF serializers and views.
+"""The REST API for articles and likes. The shapes of its requests and responses are in `serializers.py`.
 
 A view validates the request, calls `services` or `selectors`, and serializes the result. The business rules are in those modules.
-The docstrings of views and the `help_text` of fields are published in the OpenAPI document. `scope_of(request)` says which
-boards the caller may read; the others are "closed" or "private". Hiding is different: staff hide a single article.
+The docstrings of views are published in the OpenAPI document. `scope_of(request)` says which boards the caller may read;
+the others are "closed" or "private". Hiding is different: staff hide a single article.
 A list fetches one row more than its page, from which `page` derives the next cursor. `listed` builds the response's body.
 """
 
 from typing import Any
 
-from board_events.fields import POST_ATTRIBUTES, POST_TEXTS
 from board_rules.decisions.api import ReasonInput
-from board_rules.excerpts import excerpt
 from board_rules.posting import limits
-from board_rules.reading.policy import AUDIENCES
 from board_rules.reading.routes import scope_of
-from board_rules.text_limits import BOARD_DESCRIPTION_MAX
-from drf_spectacular.extensions import OpenApiSerializerExtension
 from drf_spectacular.utils import extend_schema
-from rest_framework import serializers, status
+from rest_framework import status
 from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -25,193 +20,30 @@ from rest_framework.views import APIView
 from servicekit.outbox import idempotency
 from servicekit.rest import etags, service_key
 from servicekit.rest.caching import cacheable
-from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
-from servicekit.rest.identity import EditInput, NewTextInput, caller_of, reader_of
-from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField, listed, page
+from servicekit.rest.identity import caller_of, reader_of
+from servicekit.rest.pagination import FULL, listed, page
 from servicekit.rest.parsing import body_of, query_of, shared
 from servicekit.rest.problems import Conflict
 from servicekit.runtime import change_feed
 
 from article import selectors, services, withdrawing
-from article.api.polls import PollFields
-from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Article, Board
-
-EDITABLE = (*POST_TEXTS, *POST_ATTRIBUTES, "poll")
-PAGE_MAX = 1000  # A page by number costs as much as the ids of all pages before it. A cursor has no such cost.
-
-
-def reading_field(*, required: bool = True) -> serializers.ChoiceField:
-    return serializers.ChoiceField(AUDIENCES, required=required, help_text="Who may read it.")
-
-
-class BoardOutput(serializers.Serializer[Board]):
-    id = IdField()
-    slug = serializers.CharField()
-    name_ko = serializers.CharField()
-    name_en = serializers.CharField()
-    description = serializers.CharField(help_text="What the board is for, as plain text. It may be empty.")
-    staff_only = serializers.BooleanField(help_text="Whether only staff may write articles on it.")
-    listed = serializers.BooleanField(help_text="Whether the menu links to it.")
-    reading = reading_field()
-
-
-class BoardCreateInput(serializers.Serializer[Any]):
-    slug = StringField("[a-z0-9]+(-[a-z0-9]+)*", max_length=SLUG_MAX)
-    name_ko = TextField(max_length=BOARD_NAME_MAX)
-    name_en = TextField(max_length=BOARD_NAME_MAX)
-    description = TextField(max_length=BOARD_DESCRIPTION_MAX, allow_blank=True, required=False)
-    staff_only = BooleanField(required=False)
-    listed = BooleanField(required=False)
-    reading = reading_field(required=False)
-
-
-class BoardListOutput(serializers.Serializer[Any]):
-    items = BoardOutput(many=True)
-
-
-class ArticleFields(serializers.Serializer[Article]):
-    """What lists and single articles have in common."""
-
-    id = IdField()
-    board_id = IdField()
-    title = serializers.CharField()
-    writer_id = IdField()
-    created_at = TimeField()
-    modified_at = TimeField()
-    edited_by_staff = serializers.BooleanField(help_text="Whether its last edit was by staff, and not by its author.")
-    is_emptied = serializers.BooleanField(help_text="Whether its author has deleted it or left, while its comments stay.")
-    version = serializers.IntegerField()
-    like_count = serializers.IntegerField()
-    like_version = serializers.IntegerField()
-    locked = serializers.BooleanField(help_text="Whether members can no longer comment, or edit it and its comments.")
-    pinned = serializers.BooleanField()
-    moderation_version = serializers.IntegerField(help_text="Counts the changes of `locked` and `pinned`.")
-    has_poll = serializers.BooleanField()
-
-
-class ArticleOutput(ArticleFields):
-    content = serializers.CharField()
-    hidden_reason = serializers.CharField(help_text="Why staff have hidden it; empty if it is public.")
-    poll = PollFields(allow_null=True)
-    vote_version = serializers.IntegerField()
-
-
-class ShortItemOutput(ArticleFields):
-    excerpt = serializers.SerializerMethodField()
-
-    def get_excerpt(self, article: Article) -> str:
-        return excerpt(article.beginning)  # type: ignore[attr-defined]  # annotated by the selector
-
-
-class ArticleItemOutput(ShortItemOutput):
-    content = serializers.CharField(required=False, help_text="Left out with `view=short`.")
-
-
-class ArticleCreateInput(NewTextInput):
-    board_id = IdInputField()
-    title = TextField(max_length=TITLE_MAX)
-    content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False)
-    poll = PollFields(allow_null=True, required=False)
-
-
-class ArticleUpdateInput(EditInput, ReasonInput):
-    title = TextField(max_length=TITLE_MAX, required=False)
-    content = TextField(max_length=CONTENT_MAX, allow_blank=True, trim_whitespace=False, required=False)
-    poll = PollFields(allow_null=True, required=False, help_text="Replaces the whole poll; null removes it.")
-    version = serializers.IntegerField(
-        min_value=1, required=False, help_text="The expected version; the change fails if it differs."
-    )
-
-    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        if attrs.keys().isdisjoint(EDITABLE):
-            raise serializers.ValidationError(f"{' or '.join(EDITABLE)} is needed", "required")
-        return attrs
-
-
-class ArticleUpdateScheme(OpenApiSerializerExtension):  # type: ignore[no-untyped-call]
-    """Adds the rule of `ArticleUpdateInput.validate` to the OpenAPI document: a change needs one of EDITABLE (title, ...)."""
-
-    target_class = ArticleUpdateInput
-
-    def map_serializer(self, auto_schema: Any, direction: str) -> dict[str, Any]:
-        schema = auto_schema._map_serializer(self.target, direction, bypass_extensions=True)
-        has_a_change = {"anyOf": [{"required": [name]} for name in EDITABLE]}
-        # Generators of clients take `anyOf` for a union of types, and would leave the body untyped. They skip a `not`.
-        return {**schema, "not": {"not": has_a_change}}
-
-
-class LikesOutput(serializers.Serializer[Any]):
-    article_id = IdField(source="id")
-    like_count = serializers.IntegerField()
-    like_version = serializers.IntegerField()
-
-
-class LikeOutput(LikesOutput):
-    user_id = IdField()
-    liked = serializers.BooleanField()
-
-
-class ArticleListOutput(serializers.Serializer[Any]):
-    items = ArticleItemOutput(many=True)
-    pinned = ArticleItemOutput(many=True, required=False, help_text="With the first page: the pinned articles.")
-    next_cursor = serializers.CharField(allow_null=True)
-
-
-class StateListOutput(serializers.Serializer[Any]):
-    items = ArticleOutput(many=True)
-    next_cursor = serializers.CharField(allow_null=True)
-
-
-class ArticlePageQuery(PageQuery):
-    cursor = CursorField(ID, int)
-
-
-class ArticleListQuery(ArticlePageQuery):
-    board_id = IdField(required=False, help_text="Omit it for all boards.")
-    page = serializers.IntegerField(
-        min_value=1,
-        max_value=PAGE_MAX,
-        default=1,
-        help_text="The number of the page, counted from the cursor. Use cursors for further pages.",
-        error_messages={"max_value": "at most {max_value}; for further pages, send `next_cursor` as `cursor`"},
-    )
-    view = ViewField()
-
-
-class StatesQuery(ArticlePageQuery):
-    ids = IdsField(required=False, help_text="Comma-separated ids: these articles instead of a page.")
-
-
-class AccessQuery(serializers.Serializer[Any]):
-    ids = IdsField(help_text="Comma-separated ids of articles.")
-
-
-class AccessOutput(serializers.Serializer[Any]):
-    id = IdField()
-    hidden = serializers.BooleanField()
-    locked = serializers.BooleanField()
-    readable = serializers.BooleanField(help_text="Whether the caller may read it.")
-    private = serializers.BooleanField(
-        required=False, help_text="Only when true: it is closed to the caller, for whom it is `hidden`, or never existed."
-    )
-
-
-class AccessListOutput(serializers.Serializer[Any]):
-    items = AccessOutput(many=True)
-
-
-class BoardsView(APIView):
-    @extend_schema(operation_id="boards_list", responses=BoardListOutput)
-    def get(self, request: Request) -> Response:
-        """The boards that the caller may read, in the order in which they are shown."""
-        boards = [board for board in selectors.board_list() if scope_of(request).may_read_board(board.id)]
-        return Response(BoardListOutput({"items": boards}).data)
-
-    @extend_schema(request=BoardCreateInput, responses={201: BoardOutput})
-    def post(self, request: Request) -> Response:
-        """Create a board. For staff."""
-        board = services.board_create(by=caller_of(request), **body_of(request, BoardCreateInput))
-        return Response(BoardOutput(board).data, status=status.HTTP_201_CREATED)
+from article.api.serializers import (
+    AccessListOutput,
+    AccessQuery,
+    ArticleCreateInput,
+    ArticleItemOutput,
+    ArticleListOutput,
+    ArticleListQuery,
+    ArticleOutput,
+    ArticleUpdateInput,
+    LikeOutput,
+    LikesOutput,
+    ShortItemOutput,
+    StateListOutput,
+    StatesQuery,
+    TextQuery,
+)
+from article.models import Article
 
 
 class ArticlesView(APIView):
@@ -348,10 +180,6 @@ class ArticleView(APIView):
             article_id=article_id, by=caller_of(request), if_match=etags.if_match_of(request), **query_of(request, ReasonInput)
         )
         return Response(status=status.HTTP_204_NO_CONTENT)
-
-
-class TextQuery(serializers.Serializer[Any]):
-    keep = serializers.ChoiceField(("always", "if_commented"), default="always", help_text="Whether the empty article stays.")
 
 
 class TextView(APIView):

@@ -14,7 +14,8 @@ from servicekit.rest.identity import caller_of
 from servicekit.rest.parsing import body_of, query_of
 
 from article import audiences
-from article.api.articles import AccessQuery, reading_field
+from article.api.boards import reading_field
+from article.api.serializers import AccessQuery
 
 
 class PolicyInput(serializers.Serializer[Any]):

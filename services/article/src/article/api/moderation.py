@@ -14,7 +14,7 @@ from servicekit.rest.identity import caller_of
 from servicekit.rest.parsing import body_of, query_of
 
 from article import moderation
-from article.api.articles import ArticleOutput
+from article.api.serializers import ArticleOutput
 from article.models import Article
 
 RESPONSES = {200: ArticleOutput, **etags.RESPONSES}

@@ -13,7 +13,7 @@ from servicekit.rest.pagination import FULL, PAGE_SIZE_MAX, ViewField
 from servicekit.rest.parsing import query_of
 
 from article import selectors
-from article.api.articles import AccessQuery, ArticleItemOutput, ShortItemOutput
+from article.api.serializers import AccessQuery, ArticleItemOutput, ShortItemOutput
 
 SKIP_MAX = 10 * PAGE_SIZE_MAX
 LIKES_MAX = 10**15  # Only keeps the parameter within a database integer.

@@ -16,7 +16,7 @@ from servicekit.rest.pagination import listed, page
 from servicekit.rest.parsing import body_of, query_of
 
 from article import withdrawing, writers
-from article.api.articles import ArticlePageQuery, StateListOutput
+from article.api.serializers import ArticlePageQuery, StateListOutput
 from article.models import Like, Vote
 
 

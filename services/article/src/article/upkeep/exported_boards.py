@@ -12,7 +12,7 @@ from rest_framework import serializers
 from servicekit.rest.identity import Caller
 
 from article import audiences, boards, services
-from article.api.articles import BoardCreateInput
+from article.api.boards import BoardCreateInput
 from article.models import Article, Board
 
 OPERATOR = Caller(0, "operator", is_staff=True)

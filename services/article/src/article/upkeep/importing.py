@@ -14,7 +14,7 @@ from servicekit.outbox import publish_all, unit_of_work
 from servicekit.rest.fields import IdField
 
 from article import audiences, events
-from article.api.articles import ArticleCreateInput
+from article.api.serializers import ArticleCreateInput
 from article.models import CONTENT_MAX, EMPTY_TITLE, TITLE_MAX, Article, Like, Tombstone
 
 

@@ -1,4 +1,4 @@
-"""The REST API for comments: DRF serializers and views. The business rules are in `services` and `selectors`.
+"""The REST API for comments. Its serializers are in `serializers`, and the business rules in `services` and `selectors`.
 
 Comments are stored without their articles, so the views first check through `articles` that the caller may read the article.
 `scope_of(request)` says which boards the caller may read. Thread order, by `Comment.path`, puts replies after their parent.
@@ -13,158 +13,42 @@ from typing import Any
 from board_rules.decisions.api import ReasonInput
 from board_rules.posting import limits
 from board_rules.reading.routes import credentials_of, scope_of
-from board_rules.thread_query import ThreadQuery
 from django.core.exceptions import PermissionDenied
 from django.http import HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
-from rest_framework import serializers, status
+from rest_framework import status
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.outbox import idempotency
 from servicekit.rest import etags
 from servicekit.rest.caching import cacheable
-from servicekit.rest.fields import ID_MAX, IdField, IdInputField, IdsField, TextField, TimeField
-from servicekit.rest.identity import EditInput, NewTextInput, caller_of, reader_of
-from servicekit.rest.pagination import CursorField, PageQuery, listed
-from servicekit.rest.parsing import body_of, query_of, shared
+from servicekit.rest.identity import caller_of, reader_of
+from servicekit.rest.pagination import PageQuery, listed
+from servicekit.rest.parsing import body_of, query_of
 from servicekit.rest.problems import Conflict, NotFound
 from servicekit.runtime import change_feed
 
 from comment import paging, selectors, services
+from comment.api.serializers import (
+    CommentCreateInput,
+    CommentListQuery,
+    CommentOutput,
+    CommentUpdateInput,
+    CountListOutput,
+    CountOutput,
+    CountsQuery,
+    FirstOutput,
+    FirstQuery,
+    LastOutput,
+    PlaceOutput,
+    StateListOutput,
+    StatesQuery,
+    ThreadOutput,
+    for_caller,
+)
 from comment.articles import Access, ArticleGone, ArticleHidden, ArticleLocked, articles
-from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread
-
-PATH = f"([0-9a-f]{{{PATH_PART}}}){{1,{DEPTH_MAX}}}"  # A cursor is a comment's path: its ancestors' ids and its own, in hex.
-# The `writer_id` of a deleted comment. No account has this id. Null would break the clients that rely on the field's type.
-NO_WRITER = str(ID_MAX)
-
-
-class CommentOutput(serializers.Serializer[Comment]):
-    id = IdField()
-    article_id = IdField()
-    parent_id = IdField(allow_null=True)
-    content = serializers.SerializerMethodField(help_text="Empty if it is deleted, or hidden from the caller.")
-    writer_id = IdField(help_text=f"A deleted comment has `{NO_WRITER}`, which is nobody's id.")
-    created_at = TimeField()
-    modified_at = TimeField(allow_null=True, help_text="The time of its last edit; null if it was never edited.")
-    edited_by_staff = serializers.BooleanField(help_text="Whether its last edit was by staff, and not by its author.")
-    version = serializers.IntegerField()
-    depth = serializers.IntegerField()
-    deleted = serializers.BooleanField()
-    hidden_reason = serializers.CharField(help_text="Why staff have hidden it; empty if it is public.")
-
-    def to_representation(self, instance: Comment) -> dict[str, Any]:
-        fields = super().to_representation(instance)
-        if instance.deleted:
-            fields["writer_id"] = NO_WRITER
-        return fields
-
-    def get_content(self, comment: Comment) -> str:
-        return comment.content if selectors.may_read(comment, self.context.get("reader")) else ""
-
-
-class CommentInput(serializers.Serializer[Any]):
-    # Whitespace is not trimmed, so that code keeps its indentation.
-    content = TextField(max_length=CONTENT_MAX, trim_whitespace=False)
-
-
-class CommentUpdateInput(CommentInput, EditInput, ReasonInput):
-    version = serializers.IntegerField(
-        min_value=1, required=False, help_text="The expected version; the change fails if it differs."
-    )
-
-
-class CommentCreateInput(CommentInput, NewTextInput):
-    article_id = IdInputField()
-    parent_id = IdInputField(required=False, allow_null=True, default=None)
-
-
-class CountOutput(serializers.Serializer[Any]):
-    article_id = IdField()
-    comment_count = serializers.IntegerField()
-    comment_version = serializers.IntegerField()
-    last_comment_at = TimeField(allow_null=True, help_text="The time of the newest comment that is neither deleted nor hidden.")
-    withheld = serializers.BooleanField(required=False, help_text="Only in a list, and only when true: the zeros are no counts.")
-
-
-class CommentListOutput(serializers.Serializer[Any]):
-    items = CommentOutput(many=True)
-    next_cursor = serializers.CharField(allow_null=True)
-
-
-class ThreadOutput(CommentListOutput):
-    comment_count = serializers.IntegerField()
-    comment_version = serializers.IntegerField()
-
-
-class PlaceOutput(serializers.Serializer[Any]):
-    article_id = IdField()
-    cursor = serializers.CharField(allow_null=True, help_text="The cursor of the page with the comment; null for the first page.")
-
-
-class LastOutput(serializers.Serializer[Any]):
-    article_id = IdField()
-    comment_id = IdField(allow_null=True, help_text="Null when the article has no comments.")
-
-
-class FirstOutput(PlaceOutput):
-    comment_id = IdField(allow_null=True, help_text="Null when there is none.")
-
-
-class FirstQuery(PageQuery):
-    since = serializers.IntegerField(min_value=0, max_value=10**14, default=0, help_text="Milliseconds since 1970.")
-    cursor = CursorField(PATH)
-
-
-class CountListOutput(serializers.Serializer[Any]):
-    items = CountOutput(many=True)
-
-
-class CommentListQuery(ThreadQuery):
-    article_id = IdField()
-
-
-class StatesQuery(serializers.Serializer[Any]):
-    ids = IdsField(help_text="Comma-separated ids of comments.")
-
-
-class StateListOutput(serializers.Serializer[Any]):
-    items = CommentOutput(many=True)
-
-
-class CountsQuery(serializers.Serializer[Any]):
-    ids = IdsField(help_text="Comma-separated ids of articles.")
-
-
-def for_caller(request: Request, output: type[serializers.Serializer[Any]], found: Any) -> Any:
-    """Serialize comments as this caller may see them."""
-    if isinstance(found, Comment) and not found.hidden_reason:  # It looks the same to everybody, so it needs no context.
-        return shared(output).to_representation(found)
-    return output(found, context={"reader": reader_of(request)}).data
-
-
-def token_of(request: Request) -> str | None:
-    """Return the caller's credentials, to pass on to the article service. Invalid ones have been rejected by now."""
-    return credentials_of(request)
-
-
-def _require_writable(request: Request, article_id: int, *, must_exist: bool = False) -> None:
-    by_staff = caller_of(request).is_staff
-    articles.require(article_id, token_of(request), scope_of(request), to_write=True, by_staff=by_staff, must_exist=must_exist)
-
-
-def _accessible_comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
-    """Return the comment if the caller may access its article. A comment of a private article looks like a missing one."""
-    comment = selectors.comment_get(comment_id)
-    try:
-        if to_write:
-            _require_writable(request, comment.article_id)
-        else:
-            articles.require(comment.article_id, token_of(request), scope_of(request))
-    except NotFound:
-        raise NotFound(f"comment not found: {comment_id}") from None
-    return comment
+from comment.models import Comment, Thread
 
 
 class CommentsView(APIView):
@@ -201,7 +85,7 @@ class CommentsView(APIView):
         """
         query = query_of(request, CommentListQuery)
         article_id = query["article_id"]
-        access = articles.require(article_id, token_of(request), scope_of(request))
+        access = articles.require(article_id, credentials_of(request), scope_of(request))
         group = change_feed.of_subject(article_id)
         # The ETags are computed before the comments are read, so that a concurrent change cannot tag an old page as new.
         shared_tag, caller_tag = _etags(request, article_id)
@@ -233,7 +117,7 @@ class StatesView(APIView):
         """Return the comments with these ids that are not deleted and that the caller may read."""
         comments = selectors.comments_by_id(query_of(request, StatesQuery)["ids"])
         reader = reader_of(request)
-        readable_ids = articles.readable((comment.article_id for comment in comments), token_of(request), scope_of(request))
+        readable_ids = articles.readable((comment.article_id for comment in comments), credentials_of(request), scope_of(request))
         items = [comment for comment in comments if comment.article_id in readable_ids and selectors.may_read(comment, reader)]
         return Response(for_caller(request, StateListOutput, {"items": items}))
 
@@ -291,6 +175,26 @@ class CommentView(APIView):
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
+def _require_writable(request: Request, article_id: int, *, must_exist: bool = False) -> None:
+    by_staff = caller_of(request).is_staff
+    articles.require(
+        article_id, credentials_of(request), scope_of(request), to_write=True, by_staff=by_staff, must_exist=must_exist
+    )
+
+
+def _accessible_comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
+    """Return the comment if the caller may access its article. A comment of a private article looks like a missing one."""
+    comment = selectors.comment_get(comment_id)
+    try:
+        if to_write:
+            _require_writable(request, comment.article_id)
+        else:
+            articles.require(comment.article_id, credentials_of(request), scope_of(request))
+    except NotFound:
+        raise NotFound(f"comment not found: {comment_id}") from None
+    return comment
+
+
 class PlaceView(APIView):
     """The cursor of the page that has a given comment."""
 
@@ -306,7 +210,7 @@ class FirstView(APIView):
     def get(self, request: Request, article_id: int) -> Response:
         """Find the first new comment: the first in thread order after `cursor` that somebody else wrote after `since`."""
         query = query_of(request, FirstQuery)
-        articles.require(article_id, token_of(request), scope_of(request))
+        articles.require(article_id, credentials_of(request), scope_of(request))
         since = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=query["since"])
         comment = selectors.first_comment_since(article_id, since, after_path=query["cursor"], reader=reader_of(request))
         path = selectors.path_before_page_of(comment, query["page_size"]) if comment is not None else None
@@ -319,7 +223,7 @@ class LastView(APIView):
 
     @extend_schema(responses=LastOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        articles.require(article_id, token_of(request), scope_of(request))
+        articles.require(article_id, credentials_of(request), scope_of(request))
         return Response(LastOutput({"article_id": article_id, "comment_id": selectors.last_comment_id(article_id)}).data)
 
 
@@ -328,7 +232,7 @@ class CountView(APIView):
 
     @extend_schema(responses=CountOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        articles.require(article_id, token_of(request), scope_of(request))
+        articles.require(article_id, credentials_of(request), scope_of(request))
         thread = selectors.thread_get(article_id)
         return Response(CountOutput(thread).data)
 
@@ -342,7 +246,7 @@ class CountsView(APIView):
         scope = scope_of(request)
         # Empty threads need no check, unless the article may be private: then `withheld` must not depend on having comments.
         ids_to_check = [thread.article_id for thread in threads if thread.comment_version or not scope.sees_all]
-        access = articles.access(ids_to_check, token_of(request), scope)
+        access = articles.access(ids_to_check, credentials_of(request), scope)
         items = [_count(thread, access.get(thread.article_id, Access.OPEN)) for thread in threads]
         return Response(CountListOutput({"items": items}).data)
 

@@ -10,7 +10,7 @@ from servicekit.rest.identity import caller_of
 from servicekit.rest.parsing import body_of, query_of
 
 from comment import moderation
-from comment.api.comments import CommentOutput, for_caller
+from comment.api.serializers import CommentOutput, for_caller
 
 
 class HiddenView(APIView):

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from board_rules.reading.routes import scope_of
+from board_rules.reading.routes import credentials_of, scope_of
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -14,7 +14,6 @@ from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.parsing import query_of
 
 from comment import selectors
-from comment.api.comments import token_of
 from comment.articles import articles
 
 ITEMS_MAX = 2000
@@ -49,7 +48,7 @@ class NewCountsView(APIView):
         visits = [visit.split("-") for visit in query_of(request, NewCountsQuery)["since"].split(",")]
         since = {int(article_id): datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(ms)) for article_id, ms in visits}
         # Ask the article service which articles the caller may read. `scope_of` returns the caller's readable boards.
-        readable_ids = articles.readable(since, token_of(request), scope_of(request))
+        readable_ids = articles.readable(since, credentials_of(request), scope_of(request))
         counts = selectors.counts_by_writer({article_id: since[article_id] for article_id in readable_ids}, limit=ITEMS_MAX + 1)
         items = [dict(zip(("article_id", "writer_id", "count"), row, strict=True)) for row in counts[:ITEMS_MAX]]
         return Response(NewsOutput({"items": items, "has_more": len(counts) > ITEMS_MAX}).data)

@@ -1,7 +1,7 @@
 """The REST API that lists and removes the comments of one person."""
 
 from board_rules.decisions.api import ReasonInput, RemovalOutput
-from board_rules.reading.routes import scope_of
+from board_rules.reading.routes import credentials_of, scope_of
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.exceptions import NotAuthenticated
@@ -15,7 +15,7 @@ from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import body_of, query_of
 
 from comment import moderation, selectors
-from comment.api.comments import CommentListOutput, for_caller, token_of
+from comment.api.serializers import CommentListOutput, for_caller
 from comment.articles import articles
 from comment.upkeep import importing
 
@@ -47,7 +47,7 @@ class CommentsView(APIView):
                 writer_id=writer_id,
                 before_id=before_id,
                 size=size,
-                readable=lambda article_ids: articles.readable(article_ids, token_of(request), scope_of(request)),
+                readable=lambda article_ids: articles.readable(article_ids, credentials_of(request), scope_of(request)),
                 reader=reader,
                 containing=containing,
             )
