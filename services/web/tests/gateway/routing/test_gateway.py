@@ -309,7 +309,7 @@ def test_a_slow_service_meets_the_deadline(address: Address, monkeypatch: pytest
 @pytest.mark.parametrize("limit", ["upstream.QUEUE_SECONDS", "forwarding.PENDING_MAX", "forwarding.ALL_PENDING_MAX"])
 def test_a_hung_service_holds_up_only_itself(address: Address, stub: Stub, monkeypatch: pytest.MonkeyPatch, limit: str) -> None:
     monkeypatch.setattr(upstream, "QUEUE_SECONDS", 60)
-    monkeypatch.setattr(f"board_web.gateway.{limit}", 0)
+    monkeypatch.setattr(f"board_web.gateway.routing.{limit}", 0)
     with ThreadPoolExecutor(upstream.CONNECTIONS) as clients:
         hung = [clients.submit(address.ask, "POST", "/v1/articles?fault=hang") for _ in range(upstream.CONNECTIONS)]
         wait_until(lambda: len(stub.received) == upstream.CONNECTIONS, "all connections to hang")
