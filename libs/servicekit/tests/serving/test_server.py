@@ -6,6 +6,7 @@ and exits.
 
 import re
 import socket
+import sys
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
@@ -21,7 +22,7 @@ pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).parents[1] / "sample_service/manage.py"
 # A service without the middleware that sets Content-Length, with each kind of response that the server sends in its own way.
 RESPONSES_SERVICE = """
-import itertools, os, sys
+import itertools, os, sys, threading
 sys.path.insert(0, os.environ["SAMPLE_PATH"])
 from django import http, urls
 from sample_service import settings
@@ -30,7 +31,12 @@ from servicekit.runtime.command_line import main
 def broken(request):
     return http.HttpResponse(headers={"Keep-Alive": "a header that WSGI forbids"})
 
+def hanging():
+    yield b"begun"
+    threading.Event().wait()
+
 urlpatterns = [
+    urls.path("hanging", lambda request: http.StreamingHttpResponse(hanging())),
     urls.path("livez", lambda request: http.HttpResponse(b"alive", headers={"Content-Length": 5})),
     urls.path("file", lambda request: http.FileResponse(open(__file__, "rb"))),
     urls.path("endless", lambda request: http.StreamingHttpResponse(itertools.repeat(b"more"))),
@@ -81,6 +87,20 @@ def test_only_surplus_connections_are_refused_and_a_stop_breaks_an_unfinished_re
             unfinished.sendall(b"POST /echo HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n")
             assert b" 100 " in unfinished.recv(1000)
         assert unfinished.recv(1000) == b""
+
+
+@pytest.mark.parametrize(
+    "processes", [1, pytest.param(2, marks=pytest.mark.skipif(sys.platform != "linux", reason="needs Linux"))]
+)
+def test_a_request_that_hangs_does_not_keep_a_stopped_server_alive(tmp_path: Path, processes: int) -> None:
+    limit = "from servicekit.serving import server\nserver.STOP_TIMEOUT_SECONDS = 1\n"
+    (manage := tmp_path / "manage.py").write_text(RESPONSES_SERVICE.replace("urlpatterns =", f"{limit}urlpatterns ="))
+    environment = {"SAMPLE_PATH": str(MANAGE.parents[1]), "BOARD_SERVER_PROCESSES": f"sample-service={processes}"}
+    with ExitStack() as streams, ServiceProcess(manage, "web", tmp_path / "log", **environment) as web:
+        for _ in range(WEB_THREADS):
+            stream = streams.enter_context(requests.get(f"{web.url}/hanging", stream=True, timeout=30))
+            assert stream.raw.read(5) == b"begun"
+        assert web.stop() == 0
 
 
 def test_head_204_and_304_get_no_body(tmp_path: Path) -> None:

@@ -6,6 +6,9 @@ import gc
 import os
 import signal
 import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any
@@ -22,6 +25,7 @@ LONG_RUNNING_COMMANDS = {"web", "worker", "jobs", "all_in_one"}
 UPKEEP_COMMANDS = {"purge", "republish", "uploads", "import_articles", "import_comments", "import_views"}
 # The REST framework imports these if it can, for model fields, a test client and its HTML pages. Together they take 12 MB.
 REST_FRAMEWORK_EXTRAS = ("django.contrib.postgres", "requests", "markdown", "pygments")
+EXIT_SECONDS = 1.0  # How long the exit of a server that has stopped waits for its threads.
 
 
 def _import_without(module: str, *optional: str) -> None:
@@ -64,6 +68,23 @@ def _dump_stacks_on_signal() -> None:
         faulthandler.register(signal.SIGUSR2)
 
 
+@contextmanager
+def bounded_exit() -> Iterator[None]:
+    """Wrap a server's program in this. Python's exit waits for all thread pools, and so for a request that hangs in one."""
+    status = 1
+    try:
+        yield
+        status = 0
+    except SystemExit as ending:
+        status = 1 if ending.code else 0
+        raise
+    finally:
+        timer = threading.Timer(EXIT_SECONDS, os._exit, [status])
+        timer.daemon = True
+        timer.start()
+        atexit.register(timer.cancel)  # Python calls this when the threads have ended.
+
+
 def _dump_rows() -> None:
     """Run `manage.py dump_rows`, which imports as little as it can until its turn in the backup has come."""
     from servicekit.runtime import sqlite_snapshot  # noqa: PLC0415 - no other command needs it
@@ -97,4 +118,5 @@ def main(settings_module: str) -> None:
     _import_redis_without_opentelemetry()
     if UPKEEP_COMMANDS.intersection(sys.argv[1:2]):
         import_rest_framework_without_extras()
-    management.execute_from_command_line(sys.argv)
+    with bounded_exit() if sys.argv[1:2] == ["web"] else nullcontext():
+        management.execute_from_command_line(sys.argv)

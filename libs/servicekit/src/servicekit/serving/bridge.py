@@ -10,6 +10,7 @@ import json
 import logging
 import time
 from collections.abc import AsyncIterator, Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from http import HTTPStatus
 from tempfile import SpooledTemporaryFile
@@ -22,7 +23,6 @@ from servicekit.rest import problems
 from servicekit.rest.cors import CorsMiddleware
 from servicekit.rest.headers import Application
 from servicekit.serving.asgi import WITHOUT_BODY, Receive, Scope, Send, declared_bytes, environ_of, response_start
-from servicekit.serving.elastic_threads import ElasticThreads
 from servicekit.telemetry.middleware import count_request
 
 _T = TypeVar("_T")
@@ -105,7 +105,7 @@ class WsgiBridge:
 
     def __init__(self, application: Application, *, threads: int, queue_seconds: float, body_bytes_max: int) -> None:
         self._application, self._queue_seconds, self._body_bytes_max = application, queue_seconds, body_bytes_max
-        self._threads = ElasticThreads(threads, "request")
+        self._threads = ThreadPoolExecutor(threads, "request")
         self._large_bodies = asyncio.Semaphore(LARGE_BODIES_MAX)
         self._uncollected_bytes = 0
 

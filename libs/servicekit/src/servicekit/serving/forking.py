@@ -109,3 +109,4 @@ def _run_child(parent_pid: int, sockets: list[socket.socket], control: Connectio
     heap.trim_periodically()  # Threads do not survive a fork.
     with observed_child("server", metrics):
         server.serve(server.load_application(), sockets, on_start=wait_for_parent)
+    os._exit(0)  # An ordinary exit waits for all thread pools, and so for a request that hangs in one.

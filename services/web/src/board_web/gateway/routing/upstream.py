@@ -6,6 +6,7 @@ Each service has its own connections (a bulkhead), so one that hangs delays neit
 import asyncio
 import socket
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -13,7 +14,6 @@ from http.client import HTTP_PORT, HTTPS_PORT
 from urllib.parse import urlsplit
 
 from servicekit.rest.neighbours import IDEMPOTENT_METHODS
-from servicekit.serving.elastic_threads import ElasticThreads
 
 from board_web.gateway.routing.connection import BadGateway, Connection, Response
 
@@ -47,7 +47,7 @@ class Upstream:
         self._idle: list[Connection] = []
         self._free_connections = asyncio.Semaphore(CONNECTIONS)
         # The name of a stopped container may take seconds to fail, which would occupy the event loop's few shared threads.
-        self._resolver = ElasticThreads(CONNECTIONS, "gateway")
+        self._resolver = ThreadPoolExecutor(CONNECTIONS, "gateway")
 
     async def send(self, request: Request) -> Response:
         """Return the service's response, whatever its status. Raises Busy, BadGateway or TimeoutError."""

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import django
 from django.conf import settings
-from servicekit.runtime.command_line import save_memory
+from servicekit.runtime.command_line import bounded_exit, save_memory
 from tinykraft_cluster.command_options import CannotConnect, checked_target
 
 HOST = "127.0.0.1"  # The console has no accounts, so other machines must not reach it.
@@ -33,5 +33,5 @@ def main(port: str, bootstrap_server: str, command_config: str | None = None) ->
 
 
 if __name__ == "__main__":
-    with suppress(KeyboardInterrupt):
+    with bounded_exit(), suppress(KeyboardInterrupt):
         main(*sys.argv[1:])

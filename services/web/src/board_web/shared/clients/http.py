@@ -6,7 +6,7 @@ The individual API calls are in `board.py`.
 import json
 import logging
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass
 from datetime import timedelta
@@ -18,7 +18,6 @@ from servicekit.rest.identity import KEYWORD
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 from servicekit.runtime.circuit_breaker import CircuitBreaker
-from servicekit.serving.elastic_threads import ElasticThreads
 
 from board_web.accounts import keys
 from board_web.accounts.models import User
@@ -37,7 +36,7 @@ FAILURES_MAX = 3
 OPEN_SECONDS = 2.0
 
 _neighbours = Neighbours(CONNECTIONS, TIMEOUT)
-_threads = ElasticThreads(CONNECTIONS, "upstream")
+_threads = ThreadPoolExecutor(CONNECTIONS, "upstream")
 _breaker = CircuitBreaker(FAILURES_MAX, OPEN_SECONDS)
 
 
