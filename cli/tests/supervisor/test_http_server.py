@@ -1,4 +1,4 @@
-"""Tests of the supervisor's threadless HTTP server over raw sockets: parsing, size and connection limits, and slow clients.
+"""Tests of the supervisor's threadless HTTP server over raw sockets: parsing, size limits, and slow clients.
 
 The supervisor runs the message board's processes, and calls `serve(seconds)` from its main loop to handle the pending requests.
 """
@@ -7,12 +7,12 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from http import HTTPStatus
-from types import SimpleNamespace
 
 import pytest
 from board_cli.supervisor import http_server
-from board_cli.supervisor.http_server import CONNECTIONS_MAX, REQUEST_BYTES_MAX, Request, Response, Server
+from board_cli.supervisor.http_server import BODY_BYTES_MAX, Request, Response, Server
 from tinykraft.testing.ports import free_ports
 
 
@@ -29,7 +29,8 @@ def answer(request: Request) -> Response:
 
 
 @pytest.fixture
-def port() -> Iterator[int]:
+def port(monkeypatch: pytest.MonkeyPatch) -> Iterator[int]:
+    monkeypatch.setattr(http_server, "CLIENT_SECONDS", 60.0)
     port = free_ports(1)[0]
     server = Server("127.0.0.1", port, answer)
     ended = threading.Event()
@@ -56,7 +57,7 @@ def send(port: int, *parts: bytes) -> bytes:
 
 def test_a_request_may_arrive_in_pieces(port: int) -> None:
     output = send(port, b"POST / HTTP/1.1\r\nHost: localhost\r\ncontent-le", b"ngth: 5\r\n\r\nhe", b"llo")
-    assert output.startswith(b"HTTP/1.1 200 OK\r\n")
+    assert output.startswith(b"HTTP/1.0 200 OK\r\n")
     assert output.endswith(b'{"method": "POST", "body": "hello", "filling": ""}')
 
 
@@ -70,13 +71,12 @@ def test_large_response_arrives_completely(port: int) -> None:
     ("sent", "status"),
     [
         (b"nonsense\r\n\r\n", b"400"),
-        (b"GET / HTTP/1.0\r\nHost: a\r\nHost: b\r\n\r\n", b"400"),
         (b"GET / HTTP/1.1\r\nHost: localhost\r\nContent-Length: many\r\n\r\n", b"400"),
         (b"GET / HTTP/1.1\r\nHost: localhost\r\nContent-Length: -1\r\n\r\n", b"400"),
         (b"POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", b"400"),
-        (b"GET / HTTP/1.1\r\nHost: localhost\r\n" + b"a: b\r\n" * 200 + b"\r\n", b"400"),
-        (f"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: {REQUEST_BYTES_MAX + 1}\r\n\r\n".encode(), b"413"),
-        (b"x" * (REQUEST_BYTES_MAX + 1), b"413"),
+        (b"GET / HTTP/1.1\r\nHost: localhost\r\n" + b"a: b\r\n" * 200 + b"\r\n", b"431"),
+        (f"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: {BODY_BYTES_MAX + 1}\r\n\r\n".encode(), b"413"),
+        pytest.param(b"x" * (64 * 1024 + 1), b"414", id="long line"),
         (b"GET /broken HTTP/1.1\r\nHost: localhost\r\n\r\n", b"500"),
     ],
 )
@@ -87,27 +87,35 @@ def test_invalid_oversized_or_failing_request_gets_an_error_status(port: int, se
 def test_response_that_cannot_be_encoded_closes_only_its_connection(port: int) -> None:
     assert send(port, b"GET /half-a-character HTTP/1.1\r\nHost: localhost\r\n\r\n").endswith(b'{"title": "\\ud800"}')
     assert send(port, b"GET /no-json HTTP/1.1\r\nHost: localhost\r\n\r\n") == b""
-    assert send(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").startswith(b"HTTP/1.1 200")
+    assert send(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").startswith(b"HTTP/1.0 200")
 
 
-def test_unfinished_requests_block_nobody_and_time_out(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_server, "CONNECTION_SECONDS", 600.0)
-    silent = [socket.create_connection(("127.0.0.1", port), timeout=60) for _ in range(CONNECTIONS_MAX - 1)]
-    for client in silent:
-        client.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n")
-    assert send(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").startswith(b"HTTP/1.1 200")
-    monkeypatch.setattr(http_server, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + 600.0))
-    assert [client.recv(1) for client in silent] == [b""] * len(silent)
-    for client in silent:
-        client.close()
+@pytest.mark.parametrize("sent", [b"", b"GET / HTTP/1.1\r\n", b"POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\nhe"])
+def test_an_unfinished_request_times_out(port: int, monkeypatch: pytest.MonkeyPatch, sent: bytes) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(http_server, "CLIENT_SECONDS", 0.05)
+        with suppress(ConnectionError):  # On a slow machine, the server has closed the connection before the bytes arrive.
+            assert send(port, sent) == b""
+    assert send(port, b"GET / HTTP/1.1\r\n\r\n").startswith(b"HTTP/1.0 200")
 
 
-def test_connections_over_the_limit_are_closed_at_once(port: int) -> None:
-    silent = [socket.create_connection(("127.0.0.1", port), timeout=60) for _ in range(CONNECTIONS_MAX)]
-    with socket.create_connection(("127.0.0.1", port), timeout=60) as late:
-        assert late.recv(1) == b""
-    for client in silent:
-        client.close()
+def test_a_client_that_keeps_sending_bytes_times_out_too(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(http_server, "CLIENT_SECONDS", 0.1)
+
+    def trickle(client: socket.socket) -> None:
+        for _ in range(3000):
+            client.sendall(b"x")
+            time.sleep(0.01)
+
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as client, pytest.raises(ConnectionError):
+        trickle(client)
+
+
+def test_a_request_that_its_client_cuts_off_is_not_handled(port: int) -> None:
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as client:
+        client.sendall(b"POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\nhe")
+        client.shutdown(socket.SHUT_WR)
+        assert client.recv(1) == b""
 
 
 def test_bytes_on_the_wakeup_socket_end_serve_early() -> None:

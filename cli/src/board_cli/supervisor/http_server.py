@@ -1,29 +1,27 @@
-"""A small HTTP server for the supervisor's control port. It has no thread, and works only while `serve` is called.
+"""Serves JSON at the supervisor's control port with `http.server`. It has no thread, and works only while `serve` is called.
 
-Sockets are non-blocking, and the number, lifetime and size of requests are bounded, so no client can stall the supervisor. Each
-connection carries one request, which h11 parses. Chunked requests, HTTP/2 and TLS are not supported.
+It serves one connection at a time, with one request each. So a slow client holds up the supervisor, and the time that it gets
+is bounded (ADR 0032). `http.server` bounds the size of a request's head. Chunked requests are not supported.
 """
 
-import http.client
+import io
 import json
 import selectors
 import socket
+import socketserver
 import time
 import traceback
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from email.message import Message
 from http import HTTPStatus
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 
-import h11
-
-CONNECTIONS_MAX = 32
-CONNECTION_SECONDS = 5.0
-REQUEST_BYTES_MAX = 16 * 1024
-RECEIVE_BYTES = 4096
-HEAD_END = b"\r\n\r\n"
-HEADERS_MAX = 100
-_INVALID = "this is no HTTP/1.1 request with a Content-Length"
+CLIENT_SECONDS = 1.0  # How long a client may take to send its whole request, and then to take the response.
+BODY_BYTES_MAX = 16 * 1024
+WAKEUP_BYTES = 4096
 
 
 @dataclass(frozen=True)
@@ -32,7 +30,7 @@ class Request:
 
     method: str
     path: str
-    headers: http.client.HTTPMessage
+    headers: Message
     body: bytes
 
 
@@ -42,27 +40,21 @@ class Response:
     body: Mapping[str, Any]
 
 
-class Malformed(Exception):
-    """The received bytes are not a supported request, or are too many."""
+class Server(socketserver.TCPServer):
+    """An HTTP server that listens as soon as it is created. The constructor raises OSError if the port is taken.
 
-    def __init__(self, status: HTTPStatus, title: str) -> None:
-        super().__init__(title)
-        self.status = status
+    It is no `HTTPServer`, because that looks up the host's name in the DNS, which can take seconds.
+    """
 
+    allow_reuse_address = True
+    request_queue_size = 32
 
-Handler = Callable[[Request], Response]
-
-
-class Server:
-    """An HTTP server that listens as soon as it is created. The constructor raises OSError if the port is taken."""
-
-    def __init__(self, host: str, port: int, handler: Handler) -> None:
-        self._handler = handler
+    def __init__(self, host: str, port: int, respond: Callable[[Request], Response]) -> None:
+        super().__init__((host, port), _Handler)
+        self.respond = respond
+        self.socket.setblocking(False)  # A client may leave before it is accepted.
         self._selector = selectors.DefaultSelector()
-        self._listener = socket.create_server((host, port))
-        self._listener.setblocking(False)
-        self._selector.register(self._listener, selectors.EVENT_READ)
-        self._connections: set[_Connection] = set()
+        self._selector.register(self, selectors.EVENT_READ)
 
     def interrupt_by(self, wakeup: socket.socket) -> None:
         """Make `serve` return early when bytes arrive on this socket. They are discarded."""
@@ -71,116 +63,73 @@ class Server:
     def serve(self, seconds: float) -> None:
         until = time.monotonic() + seconds
         while (left := until - time.monotonic()) > 0:
-            for key, _ in self._selector.select(left):
-                if key.data is None:
-                    self._accept()
-                elif isinstance(key.data, socket.socket):
-                    key.data.recv(RECEIVE_BYTES)
-                    until = 0
-                else:
-                    self._advance(key.data)
-            for connection in [client for client in self._connections if time.monotonic() > client.deadline]:
-                self._close(connection)
+            wakeups = [key.data for key, _ in self._selector.select(left) if key.data]
+            if wakeups:
+                wakeups[0].recv(WAKEUP_BYTES)
+                return
+            self.handle_request()  # It returns at once if no client waits.
 
     def close(self) -> None:
-        for connection in list(self._connections):
-            self._close(connection)
-        self._listener.close()
+        self.server_close()
         self._selector.close()
 
-    def _accept(self) -> None:
-        try:
-            accepted, _ = self._listener.accept()
-        except OSError:  # the client has left already, or there are too many open files
-            return
-        if len(self._connections) >= CONNECTIONS_MAX:
-            accepted.close()
-            return
-        accepted.setblocking(False)
-        connection = _Connection(accepted)
-        self._connections.add(connection)
-        self._selector.register(accepted, selectors.EVENT_READ, connection)
 
-    def _advance(self, connection: "_Connection") -> None:
-        """Read or write as much as the socket allows without blocking."""
-        try:
-            is_done = self._exchange(connection)
-        except OSError:  # The client has gone.
-            is_done = True
-        except Exception:  # noqa: BLE001 - a bug in one connection must not end the supervisor
-            traceback.print_exc()
-            is_done = True
-        if is_done:
-            self._close(connection)
+class _Handler(BaseHTTPRequestHandler):
+    server: Server
+    default_request_version = "HTTP/1.0"  # With the default, 0.9, the response to a malformed request has no status.
 
-    def _exchange(self, connection: "_Connection") -> bool:
-        """Return whether the connection is finished."""
-        if connection.unsent:
-            connection.unsent = connection.unsent[connection.socket.send(connection.unsent) :]
-            return not connection.unsent
-        if not (data := connection.socket.recv(RECEIVE_BYTES)):
-            return True
-        response = self._respond(connection, data)
-        if response is not None:
-            connection.unsent = _encode(response)
-            self._selector.modify(connection.socket, selectors.EVENT_WRITE, connection)
-        return False
+    def handle(self) -> None:
+        self.rfile.close()
+        self.rfile = io.BufferedReader(_DeadlineReader(self.connection))
+        with suppress(ConnectionError):  # The client has gone.
+            super().handle()
 
-    def _respond(self, connection: "_Connection", data: bytes) -> Response | None:
-        """Return the response, or None while the request is incomplete."""
+    def do_GET(self) -> None:
+        response = self._response()
+        body = json.dumps(response.body).encode()
+        self.connection.settimeout(CLIENT_SECONDS)
+        self.send_response(response.status)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.send_header("Cache-Control", "no-store")
+        self.end_headers()
+        self.wfile.write(body)
+
+    do_POST = do_PUT = do_DELETE = do_GET
+
+    def _response(self) -> Response:
+        length = self.headers.get("Content-Length", "0")
+        if not length.isdecimal() or "Transfer-Encoding" in self.headers:
+            return Response(HTTPStatus.BAD_REQUEST, {"title": "a body needs a Content-Length, which is a whole number"})
+        if int(length) > BODY_BYTES_MAX:
+            return Response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, {"title": f"a body has at most {BODY_BYTES_MAX} bytes"})
+        request = Request(self.command, self.path, self.headers, self.rfile.read(int(length)))
         try:
-            request = connection.parse(data)
-            return self._handler(request) if request is not None else None
-        except h11.RemoteProtocolError:
-            return Response(HTTPStatus.BAD_REQUEST, {"title": _INVALID})
-        except Malformed as error:
-            return Response(error.status, {"title": str(error)})
-        except Exception as error:  # noqa: BLE001 - a bug in one request must not end the supervisor
+            return self.server.respond(request)
+        except Exception as error:  # noqa: BLE001 - the client learns the cause of a bug too
             traceback.print_exc()
             return Response(HTTPStatus.INTERNAL_SERVER_ERROR, {"title": f"{type(error).__name__}: {error}"})
 
-    def _close(self, connection: "_Connection") -> None:
-        self._connections.discard(connection)
-        self._selector.unregister(connection.socket)
-        connection.socket.close()
+    def log_message(self, *arguments: Any) -> None:
+        """Log no requests, because the output is the user's terminal."""
 
 
-class _Connection:
-    def __init__(self, accepted: socket.socket) -> None:
-        self.socket = accepted
-        self.deadline = time.monotonic() + CONNECTION_SECONDS
-        self.unsent = b""
-        self._parser = h11.Connection(h11.SERVER, max_incomplete_event_size=REQUEST_BYTES_MAX)
-        self._received_bytes = 0
-        self._method, self._path, self._headers, self._body = "", "", http.client.HTTPMessage(), b""
+class _DeadlineReader(io.RawIOBase):
+    """Reads a request, and raises TimeoutError after CLIENT_SECONDS. A socket's own timeout begins anew with each byte."""
 
-    def parse(self, data: bytes) -> Request | None:
-        """Add received bytes, and return the request once it is complete. Raises Malformed or h11.RemoteProtocolError."""
-        self._received_bytes += len(data)
-        _check_size(self._received_bytes)
-        self._parser.receive_data(data)
-        while isinstance(event := self._parser.next_event(), h11.Request | h11.Data):
-            if isinstance(event, h11.Data):
-                self._body += event.data
-                continue
-            self._method, self._path = event.method.decode(), event.target.decode()
-            for name, value in event.headers:
-                self._headers[name.decode()] = value.decode("latin-1")
-            _check_size(int(self._headers.get("Content-Length", "0")))
-            if len(self._headers) > HEADERS_MAX or "Transfer-Encoding" in self._headers:
-                raise Malformed(HTTPStatus.BAD_REQUEST, _INVALID)
-        return Request(self._method, self._path, self._headers, self._body) if isinstance(event, h11.EndOfMessage) else None
+    def __init__(self, connection: socket.socket) -> None:
+        self._connection = connection
+        self._deadline = time.monotonic() + CLIENT_SECONDS
 
+    def readable(self) -> bool:
+        return True
 
-def _check_size(size: int) -> None:
-    if size > REQUEST_BYTES_MAX:
-        raise Malformed(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request has at most {REQUEST_BYTES_MAX} bytes")
-
-
-def _encode(response: Response) -> bytes:
-    body = json.dumps(response.body).encode()
-    head = (
-        f"HTTP/1.1 {response.status.value} {response.status.phrase}\r\nContent-Type: application/json\r\n"
-        f"Content-Length: {len(body)}\r\nCache-Control: no-store\r\nConnection: close"
-    )
-    return head.encode() + HEAD_END + body
+    def readinto(self, buffer: Any) -> int:
+        left = self._deadline - time.monotonic()
+        if left <= 0:
+            raise TimeoutError
+        self._connection.settimeout(left)
+        size = self._connection.recv_into(buffer)
+        if size == 0:  # `http.server` would take the part that has arrived for a whole request.
+            raise ConnectionAbortedError
+        return size
