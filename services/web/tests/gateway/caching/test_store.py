@@ -1,5 +1,8 @@
 """Tests of the store of web's cache: the rule by which entries end, and its bounds. The clock is the test's."""
 
+import random
+import sys
+from collections import Counter
 from types import SimpleNamespace
 
 import pytest
@@ -139,6 +142,55 @@ def test_a_flood_that_hits_its_own_entries_displaces_no_other_client(store, cloc
         store.put(number, entry(clock(), client="flood"))
         store.get(number)
     assert store.has("post")
+
+
+def lines_to_store_in_a_full_cache(clock, clients):
+    """Count the lines of Python that run for one response, in a store that is filled evenly by this many clients."""
+    store = Store(1000 * ENTRY_BYTES)
+    store.restart()
+    clock.now += SETTLE_SECONDS
+    for number in range(1000):
+        store.put(number, entry(clock(), client=number % clients))
+    lines, previous = [], sys.gettrace()
+
+    def trace(frame, event, argument):
+        lines.append(event == "line")
+        return trace
+
+    sys.settrace(trace)
+    try:
+        store.put("new", entry(clock()))
+    finally:
+        sys.settrace(previous)
+    assert store.has("new") and len(store) == 1000
+    return sum(lines)
+
+
+def test_eviction_costs_no_more_with_many_clients(clock):
+    assert lines_to_store_in_a_full_cache(clock, 1000) <= lines_to_store_in_a_full_cache(clock, 10)
+
+
+def test_the_largest_client_loses_an_entry_whatever_was_stored_and_dropped_before(store, clock):
+    chance, stored, evictions = random.Random(1), {}, 0
+    for key in range(1000):
+        if key % 200 == 0:
+            store.restart()
+            clock.now += SETTLE_SECONDS
+        if key % 20 == 0:
+            store.invalidate([str(chance.randrange(9))])
+        stored = {old_key: old for old_key, old in stored.items() if store.has(old_key)}
+        usage = Counter()
+        for old in stored.values():
+            usage[old.client] += ENTRY_BYTES + old.size
+        new = entry(clock(), str(key % 9), client=chance.randrange(6), size=chance.randrange(ENTRY_BYTES))
+        store.put(key, new)
+        if losers := [old.client for old_key, old in stored.items() if not store.has(old_key)]:
+            evictions += 1
+            assert max(usage[client] for client in losers) > max(usage.values()) - ENTRY_BYTES
+        stored[key] = new
+    assert evictions > 100
+    store.invalidate([str(group) for group in range(9)])
+    assert store._accounts_by_class == store._usage_by_account == {}
 
 
 def test_a_large_value_is_not_stored_and_ends_the_former_one(store, clock):

@@ -14,7 +14,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Collection, Hashable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from servicekit.runtime.change_feed import EVERYTHING
 
@@ -29,6 +29,8 @@ ENTRY_SHARE_MAX = 1 / 16  # A larger entry is not stored.
 PERSONAL_SHARE = 1 / 2  # In a full store, entries for single members give way first while they take more than this.
 ENTRY_BYTES = 2300  # About what Python's objects take for an entry with its key, its groups and the headers of a response.
 RECENT_GROUPS_MAX = 20_000  # If more groups than this change within TTL_SECONDS, the store starts anew.
+
+Account = tuple[Hashable, bool]  # A client, and whether its personal entries are meant.
 
 
 @dataclass(slots=True)
@@ -58,7 +60,7 @@ class Entry:
     ttl_with_lease: float = field(default_factory=_jittered_ttl)
 
     @property
-    def account(self) -> tuple[Hashable, bool]:
+    def account(self) -> Account:
         """What the entry's memory is charged to. A client's personal entries count apart from its shared ones."""
         return self.client, self.is_personal
 
@@ -81,6 +83,16 @@ class _Usage:
     keys: OrderedDict[Hashable, None] = field(default_factory=OrderedDict)
 
 
+class _SizeClass(NamedTuple):
+    """The accounts of one kind whose usage has the same number of whole ENTRY_BYTES. Eviction treats them as equally large.
+
+    Few classes are in use at once, however many clients there are: one account in each of 250 would overfill BYTES_MAX.
+    """
+
+    units: int
+    is_personal: bool
+
+
 class Store:
     """A bounded cache that any thread may use. It stays empty until `restart` says that the feed of changes is being read.
 
@@ -95,7 +107,8 @@ class Store:
         self._lock = threading.Lock()
         self._entries: dict[Hashable, Entry] = {}
         self._keys_by_group: dict[str, set[Hashable]] = {}
-        self._usage_by_account: dict[tuple[Hashable, bool], _Usage] = {}
+        self._usage_by_account: dict[Account, _Usage] = {}
+        self._accounts_by_class: dict[_SizeClass, OrderedDict[Account, None]] = {}
         self._personal_size = 0
         self._changed_at: OrderedDict[str, float] = OrderedDict()  # The groups that have changed lately, oldest first.
         self._active_from = math.inf
@@ -141,7 +154,7 @@ class Store:
             for group in entry.groups:
                 self._keys_by_group.setdefault(group, set()).add(key)
             usage = self._usage_by_account.setdefault(entry.account, _Usage())
-            usage.size += size
+            self._resize(entry.account, usage.size + size)
             usage.keys[key] = None
             usage.keys.move_to_end(key, last=False)
 
@@ -184,9 +197,23 @@ class Store:
 
     def _next_to_evict(self) -> Hashable:
         only_personal = self._personal_size > self.bytes_max * PERSONAL_SHARE
-        usages = [usage for (_, is_personal), usage in self._usage_by_account.items() if is_personal or not only_personal]
-        largest = max(usages, key=lambda usage: usage.size)
-        return next(iter(largest.keys))
+        largest = max(size_class for size_class in self._accounts_by_class if size_class.is_personal or not only_personal)
+        account = next(iter(self._accounts_by_class[largest]))
+        return next(iter(self._usage_by_account[account].keys))
+
+    def _resize(self, account: Account, size: int) -> None:
+        """Set the account's usage, and move it to the end of its new size class. An empty account is in no class."""
+        _client, is_personal = account
+        usage = self._usage_by_account[account]
+        if usage.size:
+            old_class = _SizeClass(usage.size // ENTRY_BYTES, is_personal)
+            del self._accounts_by_class[old_class][account]
+            if not self._accounts_by_class[old_class]:
+                del self._accounts_by_class[old_class]
+        usage.size = size
+        if size:
+            new_class = _SizeClass(size // ENTRY_BYTES, is_personal)
+            self._accounts_by_class.setdefault(new_class, OrderedDict())[account] = None
 
     def _may_be_outdated(self, entry: Entry) -> bool:
         if entry.requested_at < self._active_from or time.monotonic() - entry.requested_at >= TTL_SECONDS:
@@ -198,6 +225,7 @@ class Store:
             self._active_from = active_from
             self.size = self._personal_size = 0
             self._entries, self._keys_by_group, self._usage_by_account = {}, {}, {}
+            self._accounts_by_class = {}
             self._changed_at = OrderedDict()
 
     def _drop(self, key: Hashable) -> None:
@@ -212,7 +240,7 @@ class Store:
             if not self._keys_by_group[group]:
                 del self._keys_by_group[group]
         usage = self._usage_by_account[entry.account]
-        usage.size -= size
+        self._resize(entry.account, usage.size - size)
         del usage.keys[key]
         if not usage.keys:
             del self._usage_by_account[entry.account]
