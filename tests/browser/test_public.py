@@ -35,7 +35,7 @@ WRONG_PASSWORDS_MAX = 10
 # Routes for other services and for the operator, which the proxy must not publish.
 INTERNAL = re.compile(
     r"/v1/(outbox|comparison|replays|entries|articles/(states|access|cursors|slice|total|gone)|comments/states|comment-counts/new"
-    r"|reading(/articles)?|internal/(mail|staff|blocks|mentions|articles/1/(likers|closed)))$"
+    r"|reading(/articles)?|internal/(mail|staff|blocks|mentions|comment-counts/new|articles/1/(likers|closed)))$"
 )
 # Routes that several services have are published under the service's name.
 SHARED = ("/v1/decisions", "/v1/openapi")

@@ -241,7 +241,7 @@ ID_FIELDS = {"article_id": "{post}", "content": "text", "title": "title", "reaso
 ID_IN_QUERY = {
     *(f"article /v1/{path}" for path in ("articles/states", "articles/gone", "articles/access", "outbox")),
     *(f"comment /v1/{path}" for path in ("comments", "comments/states", "comment-counts", "comment-counts/new", "outbox")),
-    *("read-view /v1/articles", "search /v1/entries", "web /v1/changes"),
+    *("comment /v1/internal/comment-counts/new", "read-view /v1/articles", "search /v1/entries", "web /v1/changes"),
 }
 # Only their presence is compared. The length and the tag of a page change with the random padding of its compression.
 CHANGING_HEADERS = {"date", "x-correlation-id", "set-cookie", "content-length", "etag"}

@@ -90,6 +90,7 @@ QUERIES = {
     "comment /v1/comments/states": "?ids={comment_id}",
     "comment /v1/comment-counts": "?ids={article_id}",
     "comment /v1/comment-counts/new": "?since={article_id}-0",
+    "comment /v1/internal/comment-counts/new": "?since={article_id}-0",
     "comment /v1/writers/{writer_id}/comments": "?scope=all&page_size=100",
     "comment /v1/articles/{article_id}/first-comment": "?since=0",
     "article /v1/articles/cursors": "?every=100",
@@ -353,7 +354,7 @@ WITHOUT_TEXTS = {
         "comment",
         """/v1/comments/{comment_id}/hidden /v1/comments/{comment_id}/place /v1/articles/{article_id}/comment-count
         /v1/articles/{article_id}/first-comment /v1/articles/{article_id}/last-comment /v1/comment-counts /v1/comment-counts/new
-        /v1/decisions /v1/outbox""",
+        /v1/internal/comment-counts/new /v1/decisions /v1/outbox""",
     ),
     *_routes(
         "notification",

@@ -79,6 +79,8 @@ class Question:
     caller: Any
     # The Idempotency-Key.
     key: str | None
+    # The ids in X-Blocked-Writers.
+    blocked_ids: tuple[str, ...] = ()
 
 
 def writer_of(asked: Question) -> str:
@@ -570,6 +572,8 @@ class BoardServices:
             self._require_article(asked)
         if asked.path == "/v1/comment-counts/new":
             return self._news(dict(pair.split("-") for pair in asked.query["since"].split(",")))
+        if asked.path == "/v1/internal/comment-counts/new":
+            return self._news_for_member(asked)
         if asked.path.endswith("/first-comment"):
             return self._first_comment(asked.path.split("/")[3], asked)
         if asked.path.endswith("/last-comment"):
@@ -638,6 +642,13 @@ class BoardServices:
         items = [{"article_id": key[0], "writer_id": key[1], "count": count} for key, count in counts.items()]
         return {"items": items, "has_more": False}
 
+    def _news_for_member(self, asked: Question) -> Json:
+        counts: Counter[str] = Counter()
+        for item in self._news(dict(pair.split("-") for pair in asked.query["since"].split(",")))["items"]:
+            if item["writer_id"] not in (str(asked.caller.id), *asked.blocked_ids):
+                counts[item["article_id"]] += item["count"]
+        return {"items": [{"article_id": article_id, "count": count} for article_id, count in counts.items()]}
+
     def _first_comment(self, article_id: str, asked: Question) -> Json:
         since = format_time(datetime.fromtimestamp(int(asked.query["since"]) / 1000, UTC))
         for comment in self.now.comments.get(article_id, [])[int(asked.query.get("cursor", 0)) :]:
@@ -675,7 +686,8 @@ def _handler(services: BoardServices) -> type[BaseHTTPRequestHandler]:
                     raise Refusal(503, "unavailable")
                 key = self.headers.get("Idempotency-Key")
                 query = dict(parse_qsl(parts.query))
-                found = services.answer(Question(service, self.command, f"/{path}", query, body, caller, key))
+                blocked_ids = tuple(self.headers.get("X-Blocked-Writers", "").split(","))
+                found = services.answer(Question(service, self.command, f"/{path}", query, body, caller, key, blocked_ids))
             except Refusal as refusal:
                 self._send(refusal.status, refusal.body)
             else:

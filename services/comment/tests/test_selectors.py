@@ -3,6 +3,8 @@
 A comment's `path` is the ids of its ancestors and its own id, each as 16 hex digits, so sorting by path gives thread order.
 """
 
+from datetime import timedelta
+
 import pytest
 from comment import selectors, services
 from comment.models import Comment, Thread
@@ -76,3 +78,10 @@ def test_search_for_readable_comments_is_bounded_and_its_cursor_leads_on(monkeyp
 def test_no_new_comments_are_counted_if_no_article_is_readable() -> None:
     make()
     assert selectors.counts_by_writer({}, limit=9) == []
+    assert selectors.counts_by_article({}, ignored_writer_ids={2}) == {}
+
+
+def test_new_comments_are_counted_without_those_of_ignored_writers() -> None:
+    since = {7: make().created_at - timedelta(seconds=1)}
+    assert selectors.counts_by_article(since, ignored_writer_ids={2}) == {7: 1}
+    assert selectors.counts_by_article(since, ignored_writer_ids={1, 2}) == {}

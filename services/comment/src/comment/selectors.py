@@ -1,6 +1,6 @@
 """The queries that read comments. In thread order, which sorts by `path`, each comment is followed by its replies."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 
 from django.core.exceptions import PermissionDenied
@@ -102,13 +102,24 @@ def first_comment_since(article_id: int, since: datetime, *, after_path: str | N
     return (comments if reader is None else comments.exclude(writer_id=reader.id)).order_by("path").first()
 
 
+def _visible_since(since: Mapping[int, datetime]) -> QuerySet[Comment]:
+    """Return the visible comments written after each article's time in `since`."""
+    if not since:
+        return Comment.objects.none()
+    is_new = Q(*(Q(article_id=article_id, created_at__gt=at) for article_id, at in since.items()), _connector=Q.OR)
+    return Comment.objects.filter(is_new, deleted=False, hidden_reason="")
+
+
 def counts_by_writer(since: Mapping[int, datetime], *, limit: int) -> list[tuple[int, int, int]]:
     """Return (article id, writer id, count) of the visible comments written after each article's time in `since`."""
-    if not since:
-        return []
-    is_new = Q(*(Q(article_id=article_id, created_at__gt=at) for article_id, at in since.items()), _connector=Q.OR)
-    comments = Comment.objects.filter(is_new, deleted=False, hidden_reason="")
-    return list(comments.values_list("article_id", "writer_id").annotate(Count("id")).order_by("article_id", "writer_id")[:limit])
+    counts = _visible_since(since).values_list("article_id", "writer_id").annotate(Count("id"))
+    return list(counts.order_by("article_id", "writer_id")[:limit])
+
+
+def counts_by_article(since: Mapping[int, datetime], *, ignored_writer_ids: Collection[int]) -> dict[int, int]:
+    """Count the visible comments written after each article's time in `since`. Articles without any are left out."""
+    comments = _visible_since(since).exclude(writer_id__in=ignored_writer_ids)
+    return dict(comments.values_list("article_id").annotate(Count("id")))
 
 
 def path_before_page_of(comment: Comment, page_size: int) -> str | None:

@@ -25,5 +25,6 @@ urlpatterns = [
     path("v1/comment-counts/new", declare(Rule.POSTS, new_counts.NewCountsView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),
     path("v1/internal/articles/<id:article_id>/closed", declare(Rule.STAFF, closing.ClosedView.as_view())),
+    path("v1/internal/comment-counts/new", declare(Rule.POSTS, new_counts.MemberCountsView.as_view())),
     path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view(may_read=may_read_post))),
 ]

@@ -7,11 +7,10 @@ from itertools import count
 from typing import Any
 
 import pytest
-from board_services import BoardServices
+from board_services import BoardServices, Question, Refusal
 from board_web.forum.app_api.lists import FoundItemOutput, FoundListOutput
 from board_web.forum.notifications import service
 from board_web.forum.pages import new_comments
-from board_web.shared.clients import board
 from django.test import Client
 from page_visitor import Visitor
 from service_suite import client_of
@@ -20,6 +19,7 @@ from servicekit.envelope import format_time
 Join = Callable[..., Visitor]
 Json = dict[str, Any]
 Write = Callable[..., Json]
+COUNTS_PATH = "/v1/internal/comment-counts/new"
 SOON = format_time(datetime.now(UTC) + timedelta(days=1))  # A post is unread only if it is newer than the account.
 
 
@@ -122,22 +122,49 @@ def test_a_count_is_requested_once_for_each_state_of_a_thread(app: Client, servi
     assert app.get("/v1/home", headers={"Cache-Control": "no-cache"}).json()["items"][0]["new_comments"] == 2
 
 
-def test_a_truncated_response_is_continued_a_few_times(
+def counts_at_home(app: Client) -> list[int]:
+    return [item["new_comments"] for item in app.get("/v1/home").json()["items"]]
+
+
+def test_a_crowded_thread_takes_one_request_and_leaves_every_count_right(
+    app: Client, join: Join, services: BoardServices, write: Write
+) -> None:
+    crowded, quiet = (services.article(writer_id=app.id, created_at=SOON) for _ in range(2))
+    troll = join("troll")
+    assert app.put(f"/v1/blocks/{troll.id}").status_code < 300
+    for writer_id in range(1, 2011):
+        write(crowded, writer_id=str(writer_id + 10**6))
+    for post in (crowded, quiet):
+        write(post, writer_id=app.id), write(post, writer_id=troll.id)
+    services.asked.clear()
+    assert counts_at_home(app) == counts_at_home(app) == [0, 2010]
+    assert [path for service, _, path in services.asked if service == "comment"] == [COUNTS_PATH]
+
+
+def test_more_posts_than_one_request_takes_are_all_counted(
     app: Client, services: BoardServices, write: Write, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    posts = [services.article(writer_id=app.id, created_at=SOON) for _ in range(new_comments.REQUESTS_MAX + 2)]
-    for post in posts:
+    monkeypatch.setattr(new_comments, "PAGE_SIZE_MAX", 2)
+    for _ in range(7):
+        post = services.article(writer_id=app.id, created_at=SOON)
         write(post, writer_id=app.id), write(post)
-    complete = board.comment_counts_since
+    assert counts_at_home(app) == [1] * 7
+    assert services.asked.count(("comment", "GET", COUNTS_PATH)) == 4
 
-    def truncated(since: dict[str, str], user: Any) -> Json:
-        items = complete(since, user)["items"]
-        return {"items": items[:3], "has_more": len(items) > 3}
 
-    monkeypatch.setattr(board, "comment_counts_since", truncated)
-    # The two newest posts keep their estimates, which include her own comment.
-    assert [item["new_comments"] for item in app.get("/v1/home").json()["items"]] == [2, 2, 1, 1, 1]
-    assert [item["new_comments"] for item in app.get("/v1/home").json()["items"]] == [1] * 5
+def test_a_list_shows_estimates_until_the_comment_service_is_upgraded(
+    app: Client, services: BoardServices, write: Write, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    post = services.article(writer_id=app.id, created_at=SOON)
+    write(post, writer_id=app.id), write(post)
+
+    def as_release_1_4(asked: Question) -> Json:
+        raise Refusal(404, "not_found")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(services, "_news_for_member", as_release_1_4)
+        assert counts_at_home(app) == [2]
+    assert counts_at_home(app) == [1]
 
 
 def test_every_list_has_the_same_item(app: Client, join: Join, services: BoardServices, write: Write) -> None:

@@ -7,7 +7,6 @@ seen. A thread is not in the order of time, so one page may have a reply that is
 
 import re
 import threading
-from collections import Counter
 from collections.abc import Hashable
 from contextlib import suppress
 from datetime import datetime
@@ -29,7 +28,6 @@ Json = dict[str, Any]
 # This query parameter carries the time of the previous visit to later pages of the thread, so that comments stay marked.
 SINCE = "since"
 _TIME = re.compile(r"2\d{3}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
-REQUESTS_MAX = 3  # For the counts of one list. One is enough for 100 posts, unless thousands of people have commented.
 # With more `later_ids`, `until` moves on, and the older comments on other pages lose their mark.
 LATER_IDS_MAX = 500
 SKIPPED_PAGES_MAX = 10  # The search for the first new comment passes this many pages whose new ones were all shown.
@@ -57,7 +55,7 @@ def count_exactly(blocked: frozenset[str], articles: list[Article], reader: User
     with _lock:
         cached = {key: _counts.get(key) for key, _article in keyed}
     since = {article["id"]: article["seen"].until for key, article in keyed if cached[key] is None}
-    fetched = _fetch_counts(since, reader, ignored_writer_ids)
+    fetched = _fetch_counts(since, reader, blocked)
     for key, article in keyed:
         if (cached_count := cached[key]) is not None:
             article["new_comments"] = cached_count
@@ -88,24 +86,13 @@ def _cache_key(article: Article, ignored_writer_ids: frozenset[str]) -> Hashable
     return thread, article["seen"].until, hash((article["seen"].later_ids, ignored_writer_ids))
 
 
-def _fetch_counts(since: dict[str, str], reader: User, ignored_writer_ids: frozenset[str]) -> dict[str, int]:
-    """Count the comments after each post's time in `since`. A post is missing from the result if that has failed."""
+def _fetch_counts(since: dict[str, str], reader: User, blocked: frozenset[str]) -> dict[str, int]:
+    """Count others' comments after each post's time in `since`. A post is missing from the result if that has failed."""
+    visits = list(since.items())
     counts: dict[str, int] = {}
-    for _request in range(REQUESTS_MAX):
-        ids = sorted(since.keys() - counts.keys(), key=int)[:PAGE_SIZE_MAX]
-        if not ids:
-            break
-        try:
-            page = board.comment_counts_since({article_id: since[article_id] for article_id in ids}, reader)
-        except (Refused, Unavailable):
-            break
-        if page["has_more"]:  # The items are in the order of the ids, so only the posts before the last one are complete.
-            ids = ids[: ids.index(page["items"][-1]["article_id"])]
-        totals = Counter[str]()
-        for item in page["items"]:
-            if item["writer_id"] not in ignored_writer_ids:
-                totals[item["article_id"]] += item["count"]
-        counts |= {article_id: totals[article_id] for article_id in ids}
+    with suppress(Refused, Unavailable):
+        for start in range(0, len(visits), PAGE_SIZE_MAX):
+            counts |= board.comment_counts_since(dict(visits[start : start + PAGE_SIZE_MAX]), reader, blocked)
     return counts
 
 
@@ -175,7 +162,7 @@ def _seen_with_page(article: Article, page: ThreadPage, user: User) -> Seen:
         return seen_up_to(article, page["items"], page["comment_count"])
     if not later_ids:
         return previous
-    totals = _fetch_counts({article["id"]: previous.until}, user, ids_blocked_by(user) | {str(user.id)})
+    totals = _fetch_counts({article["id"]: previous.until}, user, ids_blocked_by(user))
     if article["id"] in totals and totals[article["id"]] <= len(later_ids):
         with suppress(Refused, Unavailable):
             # The numbers prove nothing if a comment that was shown earlier has been deleted or hidden since.

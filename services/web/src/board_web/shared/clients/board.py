@@ -35,7 +35,6 @@ from board_web.shared.clients.schemas import (
     CommentPlace,
     FirstComment,
     Likes,
-    NewCommentCounts,
     Outbox,
     PopularArticle,
     PopularList,
@@ -340,11 +339,16 @@ def last_comment_id(article_id: int, user: User | None) -> str | None:
     return comment_id
 
 
-def comment_counts_since(since: dict[str, str], user: User) -> NewCommentCounts:
-    """Count each user's comments on up to 100 posts. `since` maps each post's id to the time from which to count."""
+def comment_counts_since(since: dict[str, str], user: User, blocked_ids: frozenset[str]) -> dict[str, int]:
+    """Count the comments on up to 100 posts, without the user's own and those of blocked writers.
+
+    `since` maps each post's id to the time from which to count. The result has the same keys.
+    """
+    url = f"{settings.COMMENT_URL}/v1/internal/comment-counts/new"
     query = {"since": ",".join(f"{article_id}-{_milliseconds(at)}" for article_id, at in since.items())}
-    counts: NewCommentCounts = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts/new", user=user, query=query).body
-    return counts
+    headers = {"X-Blocked-Writers": ",".join(blocked_ids)} if blocked_ids else {}  # A URL could end up in a log.
+    items = ask("GET", url, user=user, query=query, headers=headers).body["items"]
+    return dict.fromkeys(since, 0) | {item["article_id"]: item["count"] for item in items}
 
 
 def _milliseconds(at: str) -> int:

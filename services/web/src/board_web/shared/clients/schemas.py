@@ -113,17 +113,6 @@ class FirstComment(CommentPlace):
     comment_id: str | None
 
 
-class WriterCount(TypedDict):
-    article_id: str
-    writer_id: str
-    count: int
-
-
-class NewCommentCounts(TypedDict):
-    items: list[WriterCount]
-    has_more: bool
-
-
 class ScoreTerm(TypedDict):
     """The points that one count, such as the likes, adds to a score."""
 
