@@ -1,6 +1,6 @@
-"""Tests that commands read files in the encodings of Windows editors, and with Unicode spaces pasted from web pages.
+"""Tests that commands read UTF-8 files with comments in any encoding, and with Unicode spaces pasted from web pages.
 
-The Korean, German and Chinese words are only samples of non-ASCII text.
+The Korean and German words are only samples of non-ASCII text.
 """
 
 from collections.abc import Callable
@@ -17,11 +17,6 @@ Save = Callable[[str], bytes]
 # The ways in which an editor may save a text. A "mark" is a byte order mark.
 SAVED: dict[str, Save] = {
     "utf-8 with a mark": lambda text: text.encode("utf-8-sig"),
-    "utf-16": lambda text: text.encode("utf-16"),
-    "utf-16-be with a mark": lambda text: f"\ufeff{text}".encode("utf-16-be"),
-    "utf-16-le": lambda text: text.encode("utf-16-le"),
-    "utf-16-be": lambda text: text.encode("utf-16-be"),
-    "utf-32": lambda text: text.encode("utf-32"),
     "cp949": lambda text: text.encode("cp949", "replace"),
     "latin-1": lambda text: text.encode("latin-1", "replace"),
     "crlf": lambda text: text.replace("\n", "\r\n").encode(),
@@ -44,21 +39,32 @@ def saved(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[str], str
     return save
 
 
-def test_every_file_format_is_read_in_every_encoding(saved: Callable[[str], str], caplog: pytest.LogCaptureFixture) -> None:
+def test_every_file_format_is_read_as_editors_save_it(saved: Callable[[str], str]) -> None:
     assert read_properties(saved(PROPERTIES)) == {"node.id": "7", "listeners": "PLAINTEXT://:1,CONTROLLER://:2"}
     assert load_config(saved("node.id=7\n# 설정, größer\n"), []).node_id == 7
     partitions = '{"partitions": [\n  {"topic": "t", "partition": 1}\n]}\n'
     assert read_partitions(saved(partitions), "") == [{"topic": "t", "partition": 1}]
     # The CSV file of `consumer-groups --reset-offsets` (topic, partition, offset), read for the group "g".
     assert read_plan(saved("t,0,5\nt, 1, 6,\n,,\n"), ["g"]) == {"g": {("t", 0): 5, ("t", 1): 6}}
-    assert caplog.messages == []
 
 
-def test_invalid_utf_8_is_read_as_latin_1_with_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.parametrize("encoding", ["latin-1", "cp949"])
+@pytest.mark.parametrize(
+    ("text", "line"), [("# ß\r\na=1\r\npassword=Straße\r\n", 3), ("a=1\npassword=a\\\n  #Straße\n", 3), ("#Straße\n", 1)]
+)
+def test_value_that_is_not_utf_8_is_refused_with_its_line(tmp_path: Path, text: str, line: int, encoding: str) -> None:
     file = tmp_path / "file"
-    file.write_bytes("a=서울\n".encode() + "b=Zürich\n".encode("latin-1"))
-    assert read_properties(str(file)) == {"a": "서울", "b": "Zürich"}
-    assert caplog.messages == [f"{file}, line 2 is not UTF-8 and is read as Latin-1; if that is wrong, save it as UTF-8"]
+    file.write_bytes(text.encode(encoding))
+    with pytest.raises(ConfigError) as caught:
+        load_config(str(file), [])
+    assert str(caught.value) == f"cannot read {file}: line {line} is not UTF-8; save the file as UTF-8"
+
+
+def test_password_file_that_is_not_utf_8_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "password").write_bytes("Straße".encode("latin-1"))
+    monkeypatch.setenv("KAFKA_SSL_KEY_CREDENTIALS", str(tmp_path / "password"))
+    with pytest.raises(ConfigError, match="password: line 1 is not UTF-8"):
+        load_config(None, [])
 
 
 def test_escaped_space_is_kept_as_a_value(tmp_path: Path) -> None:
@@ -71,11 +77,12 @@ def test_escaped_space_is_kept_as_a_value(tmp_path: Path) -> None:
 def test_lines_that_a_shell_appended_in_another_encoding_are_refused(tmp_path: Path, first: str, second: str, added: str) -> None:
     """As `>>` of Windows PowerShell does to a file in UTF-8, and that of other shells to one in UTF-16."""
     (tmp_path / "file").write_bytes(PROPERTIES.encode(first) + added.encode(second))
-    with pytest.raises(ConfigError, match="mixes UTF-16 with another encoding; save it as UTF-8"):
+    with pytest.raises(ConfigError, match=r"line \d is UTF-16, .* save the file as UTF-8"):
         load_config(str(tmp_path / "file"), [])
 
 
-@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
-def test_chinese_in_utf_16_is_not_taken_for_another_encoding(tmp_path: Path, encoding: str) -> None:
-    (tmp_path / "file").write_bytes("# 数据条数=100\r\nnum.partitions=3\r\n".encode(encoding))
-    assert read_properties(str(tmp_path / "file")) == {"num.partitions": "3"}
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+def test_utf_16_is_refused_with_the_remedy(tmp_path: Path, encoding: str) -> None:
+    (tmp_path / "file").write_bytes(PROPERTIES.encode(encoding))
+    with pytest.raises(ConfigError, match=r"line 1 is UTF-16, .* save the file as UTF-8"):
+        load_config(str(tmp_path / "file"), [])

@@ -8,11 +8,10 @@ from tinykraft.cli.failures import UsageError
 
 
 def read_text(file: str) -> str:
-    """Return a file's text, detecting its encoding. Raises UsageError if the file cannot be read or is binary."""
+    """Return a file's text. Raises UsageError if the file cannot be read or is not UTF-8."""
     try:
-        text = decode(Path(file).read_bytes(), file)
+        return decode(Path(file).read_bytes())
     except OSError as error:
         raise UsageError(f"cannot read {file}: {error.strerror or error}") from error
-    if "\0" in text:
-        raise UsageError(f"cannot read {file}: it is not text, or mixes UTF-16 with another encoding; save it as UTF-8")
-    return text
+    except ValueError as error:
+        raise UsageError(f"cannot read {file}: {error}") from error

@@ -29,7 +29,7 @@ class MetaProperties:
     def parse(cls, data: bytes, directory: str) -> "MetaProperties":
         """Parse the file's content. Raises DirectoryError, which names the file, if a field is missing or malformed."""
         try:
-            found = parse_properties(decode(data, f"{directory}/{cls.FILE}"))
+            found = parse_properties(decode(data))
             return cls(found["cluster.id"], int(found["node.id"]), uuid_from_base64(found["directory.id"]))
         except (KeyError, ValueError) as error:
             raise DirectoryError(

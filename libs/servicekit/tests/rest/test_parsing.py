@@ -23,7 +23,7 @@ def test_valid_json_is_parsed() -> None:
 
 
 @pytest.mark.parametrize(
-    "body", [b"", b"{", b"[1,]", b"NaN", b"[Infinity]", b"\xff", '{"a": 1}'.encode("utf-16-le"), b"1" * 5000]
+    "body", [b"", b"{", b"[1,]", b"NaN", b"[Infinity]", b"\xff", "{}".encode("utf-16-le"), "{}".encode("utf-16"), b"1" * 5000]
 )
 def test_invalid_json_or_encoding_raises_a_parse_error(body: bytes) -> None:
     with pytest.raises(ParseError, match="not valid JSON in UTF-8"):
@@ -55,9 +55,8 @@ def test_names_count_as_values_and_the_content_of_a_text_does_not() -> None:
     assert caught.value.field == "body"
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
-def test_a_byte_order_mark_names_the_encoding(encoding: str) -> None:
-    assert parse('\ufeff{"제목": "글"}\r\n'.encode(encoding)) == {"제목": "글"}
+def test_a_byte_order_mark_is_ignored() -> None:
+    assert parse('{"제목": "글"}\r\n'.encode("utf-8-sig")) == {"제목": "글"}
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -18,7 +18,7 @@ LIBRDKAFKA = SASL | {"sasl.mechanism": "PLAIN", "sasl.username": "민지", "sasl
 ENTRY = 'org.apache.kafka.common.security.plain.PlainLoginModule required \\\r\n username="민지" \\\r\n password="s3cret";'
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize(
     "text",
     [
@@ -27,7 +27,7 @@ ENTRY = 'org.apache.kafka.common.security.plain.PlainLoginModule required \\\r\n
     ],
     ids=["java", "librdkafka"],
 )
-def test_java_and_librdkafka_properties_give_the_same_login_in_any_encoding(tmp_path: Path, text: str, encoding: str) -> None:
+def test_java_and_librdkafka_properties_give_the_same_login(tmp_path: Path, text: str, encoding: str) -> None:
     file = tmp_path / "client.properties"
     file.write_bytes(text.encode(encoding))
     security = ClientSecurity.from_file(file)
@@ -110,3 +110,12 @@ def test_invalid_unsigned_token_options_are_rejected_unless_there_is_a_token_end
     with pytest.raises(SecurityError, match=words):
         for_librdkafka(properties)
     assert ClientSecurity.of(properties | {"sasl.oauthbearer.token.endpoint.url": "file:/token"}).access_tokens is not None
+
+
+@pytest.mark.parametrize(("encoding", "problem"), [("cp949", "line 2 is not UTF-8"), ("utf-16", "line 1 is UTF-16")])
+def test_password_in_another_encoding_is_refused_and_not_shown(tmp_path: Path, encoding: str, problem: str) -> None:
+    file = tmp_path / "client.properties"
+    file.write_bytes("# 설정\nsasl.password=s3cret비밀\n".encode(encoding))
+    with pytest.raises(SecurityError, match=f"client.properties: {problem}.*save the file as UTF-8") as caught:
+        ClientSecurity.from_file(file)
+    assert "s3cret" not in str(caught.value)

@@ -52,13 +52,13 @@ def as_pkcs12(own: Certificate) -> dict[str, str]:
     "saved",
     [
         lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"),
-        lambda text: text.encode("utf-16"),
+        lambda text: f"friendlyName: 한글\n{text}".encode("cp949"),
         lambda text: ("Bag Attributes\n    friendlyName: 한-글\n" + text.replace("\n", "  \n")).encode(),
         lambda text: text.replace("\n-----BEGIN", "-----BEGIN").strip().encode(),
     ],
-    ids=["windows", "utf-16", "from openssl", "joined without a line's end"],
+    ids=["windows", "cp949", "from openssl", "joined without a line's end"],
 )
-def test_pem_files_are_read_with_any_encoding_line_ends_or_extra_text(own: Certificate, saved: Callable[[str], bytes]) -> None:
+def test_pem_files_are_read_with_any_line_ends_or_extra_text(own: Certificate, saved: Callable[[str], bytes]) -> None:
     plain = pem_of(own.settings)
     for path in (own.path, own.authority_path):
         path.write_bytes(saved(path.read_text()))
@@ -105,6 +105,7 @@ def test_pkcs12_is_detected_by_content_and_needs_its_password_and_cryptography(
         (b"\xfe\xed\xfe\xed\0\0\0\2", "keytool -importkeystore -srckeystore '{path}' -srcstoretype JKS -destkeystore"),
         (b"", "is empty"),
         (b"hello", "is neither PEM nor PKCS12"),
+        ("-----BEGIN CERTIFICATE-----".encode("utf-16"), "if it is PEM in UTF-16, save it as UTF-8"),
         (b"-----BEGIN CERTIFICATE-----\nMIIB", "is not complete"),
         (b"-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----", "has no "),
         (None, "cannot be read: No such file or directory"),

@@ -14,7 +14,7 @@ from ...conftest import MakeTopic, Run
 from ...fake_broker import listening
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_files_are_read_as_editors_save_them(tmp_path: Path, encoding: str) -> None:
     partition = {"topic": "t", "partition": 0, "replicas": [2, 1], "log_dirs": ["any", "/my data"]}
     path = tmp_path / "plan.json"

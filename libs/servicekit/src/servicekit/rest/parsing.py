@@ -1,6 +1,5 @@
 """Parses and validates the query and the JSON body of a request. Duplicate names are rejected, since parsers disagree on them."""
 
-import codecs
 import json
 import re
 from collections import Counter
@@ -74,13 +73,12 @@ def shared(serializer: type[Serializer[Any]]) -> Serializer[Any]:
 
 
 class StrictJsonParser(JSONParser):
-    """Parses RFC 8259 without NaN and duplicate names. With a byte order mark, as Windows writes it, UTF-16 is accepted too."""
+    """Parses RFC 8259, which demands UTF-8, without NaN and duplicate names. A byte order mark is ignored."""
 
     def parse(self, stream: IO[Any], media_type: str | None = None, parser_context: Mapping[str, Any] | None = None) -> Any:
         """Return the body's JSON value. Raises ParseError or BadInput if it is not acceptable."""
         try:
-            body = stream.read()
-            text = body.decode("utf-16" if body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
+            text = stream.read().decode("utf-8-sig")
             _check_number_of_values(text)
             return json.loads(text, object_pairs_hook=_without_duplicates, parse_constant=_reject_constant, parse_int=_integer)
         except ValueError as error:

@@ -1,30 +1,19 @@
-"""Detects the encoding of configuration files, and parses and writes the format of ``java.util.Properties``.
+"""Decodes configuration files, and parses and writes the format of ``java.util.Properties``.
 
-It is more lenient than Java: UTF-8, UTF-16 and byte order marks are accepted, and the invisible characters in text copied from a
-web page count as whitespace. The caller opens the files and interprets the settings.
+Unlike in Java, files are UTF-8, and the invisible characters in text copied from a web page count as whitespace. The caller opens
+the files and interprets the settings.
 """
 
-import codecs
-import logging
 import re
 from collections.abc import Iterator, Mapping
 
-log = logging.getLogger("tinykraft.config")
-# The order matters, because the byte order mark of UTF-32-LE begins with that of UTF-16-LE.
-_MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 # What counts as whitespace: Java's three characters, Unicode's special spaces, direction and byte order marks, and DOS's EOF.
 BLANKS = " \t\f\xa0\u202f\u205f\u3000\u2060\ufeff\x1a" + "".join(map(chr, range(0x2000, 0x2010)))
 _COMMENTS = ("#", "!")
 # Group 1 is the name, up to the first unescaped `=`, `:` or blank. Group 2 is the value, which follows that separator.
 _LINE = re.compile(rf"((?:\\.|[^\\=:{BLANKS}])*)[{BLANKS}]*[=:]?[{BLANKS}]*(.*)", re.DOTALL)
-# A setting's name (7 or more characters) and `=` in single bytes, which shows that a file is not UTF-16. Chinese text in UTF-16
-# can have such bytes by chance, so the name must follow the file's start (and a UTF-8 byte order mark), or a newline.
-_NARROW_NAME = re.compile(rb"(?:\A(?:\xef\xbb\xbf)?|\n\0?)[a-z.]{7,200} ?=")
+_LINE_END = re.compile(r"\r\n|\r|\n")
+_NOT_UTF_8 = re.compile(r"[\udc80-\udcff]")  # The error handler "surrogateescape" turns each invalid byte into one of these.
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 QUOTES = "\"'\u201c\u201d\u2018\u2019"
 # Settings whose values may well be in quotes: a secret can be any text, and the JAAS parser accepts them.
@@ -33,34 +22,24 @@ _SETTING_NAME = re.compile(r"acks|retries|debug|[a-z]+([._][a-z0-9]+)+")  # Any 
 _ESCAPED = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 
 
-def decode(data: bytes, name: str) -> str:
-    """Decode the bytes of the file `name`. A line that is not UTF-8 is read as Latin-1, as in Java, with a warning."""
-    wide = _wide_encoding(data)
-    if wide is not None:
-        return data.decode(wide, "replace")
-    lines = []
-    for number, raw in enumerate(data.removeprefix(codecs.BOM_UTF8).splitlines(keepends=True), 1):
-        try:
-            lines.append(raw.decode())
-        except UnicodeDecodeError:
-            lines.append(raw.decode("latin-1"))
-            if not lines[-1].lstrip(BLANKS).startswith(_COMMENTS):
-                log.warning("%s, line %d is not UTF-8 and is read as Latin-1; if that is wrong, save it as UTF-8", name, number)
-    return "".join(lines)
+def decode(data: bytes) -> str:
+    """Decode a file as UTF-8. Only its comments may be in another encoding.
 
-
-def _wide_encoding(data: bytes) -> str | None:
-    """Detect UTF-16 or UTF-32. Without a byte order mark, UTF-16 shows by the zero byte in each ASCII character."""
-    if _NARROW_NAME.search(data):
-        # A file that mixes UTF-8 and UTF-16 lines ends here too. The caller can detect it by the zero bytes in the decoded text.
-        return None
-    for mark, encoding in _MARKS:
-        if data.startswith(mark):
-            return encoding
-    even_zeros, odd_zeros = data[0::2].count(0), data[1::2].count(0)
-    if abs(even_zeros - odd_zeros) <= 1:  # a single stray zero byte is no evidence
-        return None
-    return "utf-16-be" if even_zeros > odd_zeros else "utf-16-le"
+    Raises ValueError, which names the line and the remedy. It does not quote the line, which may have a password.
+    """
+    text = data.decode("utf-8-sig", "surrogateescape")
+    lines = _LINE_END.split(text.rstrip())
+    # A file of one line may be a password, and a line that continues a value is no comment, whatever they begin with.
+    may_be_comment = len(lines) > 1
+    for number, line in enumerate(lines, 1):
+        if "\0" in line:
+            raise ValueError(f"line {number} is UTF-16, as Windows PowerShell writes, or is not text; save the file as UTF-8")
+        if may_be_comment and line.lstrip(BLANKS).startswith(_COMMENTS):
+            continue
+        if _NOT_UTF_8.search(line):
+            raise ValueError(f"line {number} is not UTF-8; save the file as UTF-8")
+        may_be_comment = not _ends_in_escape(line.rstrip(BLANKS))
+    return text
 
 
 def parse_properties(text: str) -> dict[str, str]:
@@ -91,7 +70,7 @@ def advice_to_unquote(names: list[str]) -> str:
 def _logical_lines(text: str) -> Iterator[str]:
     """Lines without comments; a line that ends with a backslash is joined with the next."""
     pending: str | None = None
-    for raw in re.split(r"\r\n|\r|\n", text):
+    for raw in _LINE_END.split(text):
         line = raw.lstrip(BLANKS)
         if pending is None and (not line or line.startswith(_COMMENTS)):
             continue

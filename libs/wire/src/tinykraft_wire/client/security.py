@@ -156,10 +156,12 @@ def _read_text(path: str | os.PathLike[str]) -> str:
             data = file.read(FILE_BYTES_MAX + 1)
     except OSError as error:
         raise SecurityError(f"cannot read {path}: {error.strerror or error}") from None
-    text = decode(data, str(path))
-    if len(data) > FILE_BYTES_MAX or "\0" in text:
-        raise SecurityError(f"cannot read {path}: it is not a text of at most {FILE_BYTES_MAX} bytes; save it as UTF-8")
-    return text
+    if len(data) > FILE_BYTES_MAX:
+        raise SecurityError(f"cannot read {path}: it is not a text of at most {FILE_BYTES_MAX} bytes")
+    try:
+        return decode(data)
+    except ValueError as error:
+        raise SecurityError(f"cannot read {path}: {error}") from None
 
 
 def _login_module(properties: Mapping[str, str]) -> jaas.LoginModule | None:

@@ -104,10 +104,10 @@ def _file_as_pem(settings: Mapping[str, str], name: str, password_name: str, rea
         )
     if _PKCS12.match(data):
         return _pkcs12_as_pem(data, source, password_name, settings.get(password_name, ""))
-    # The file may be saved as UTF-16. PEM has only ASCII characters, so removing the zero bytes converts it.
-    text = data.replace(b"\0", b"").decode("latin-1")
+    text = data.decode("ascii", "replace")  # PEM is ASCII, but the text around its blocks may be in any encoding.
     if _BEGIN not in text:
-        raise TlsConfigError(f"{source} is {'neither PEM nor PKCS12' if data.strip() else 'empty'}")
+        problem = "neither PEM nor PKCS12; if it is PEM in UTF-16, save it as UTF-8" if data.strip() else "empty"
+        raise TlsConfigError(f"{source} is {problem}")
     if text.count(_BEGIN) != len(_BLOCK.findall(text)):
         raise TlsConfigError(f"{source} is not complete: a line {_BEGIN} has no line -----END")
     return text

@@ -110,9 +110,9 @@ def _as_bitnami(config: BrokerConfig, settings: dict[str, str]) -> BrokerConfig:
 
 def _read_secret(path: str) -> str | None:
     try:
-        return read_text(path)
-    except UsageError:
-        return None
+        return read_text(path) if os.path.exists(path) else None
+    except UsageError as error:
+        raise ConfigError(str(error)) from error
 
 
 def main(argv: list[str], world: MakeWorld = real_world) -> int:
