@@ -354,7 +354,9 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     archive.add_argument("--board", metavar="NAME", help="the board, such as free for /b/free; a whole export needs none")
     archive.add_argument("--dry-run", action="store_true", help="print the report, and write nothing to the board")
     archive.add_argument("--from", dest="source", metavar="NAME", help="which board of an export (default: that of --board)")
-    archive.add_argument("--charset", metavar="NAME", help="the charset of mail that names none (default: it is guessed)")
+    archive.add_argument(
+        "--charset", metavar="NAME", help="the charset of mail that names none or a wrong one (default: guessed)"
+    )
     export = add("export", "Write the boards, in the format that import reads, and the member list into one ZIP file.")
     export.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
     move = add("move-uploads", "Move the pictures and exports to an S3 bucket, or back. After an interruption, run it again.")

@@ -173,12 +173,12 @@ def test_unconfirmed_address_identifies_nobody(export: Export, kim: User) -> Non
             preview = list_preview.build(content.encode(), "members.csv", {})
         doubts = {row.name: row.problem + row.doubt for row in preview.rows}
         assert doubts == {"Kim": "", "Zoë": "The file says “Remark: unconfirmed address”", "Tom": ""}
-        assert not preview.groups[0].warning
+        assert not any(group.warning for group in preview.groups)
 
 
 def test_preview_warns_of_a_member_list_of_1_1_0() -> None:
     preview = list_preview.build(b"Name,Email,Status,Role,Joined\nZoe,z@example.org,active,member,2025-01-02", "members.csv", {})
-    assert "1.1.0" in preview.groups[0].warning
+    assert "1.1.0" in preview.groups[1].warning
 
 
 def test_namesakes_without_an_address_stay_two_authors(export: Export) -> None:

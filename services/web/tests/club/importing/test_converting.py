@@ -330,11 +330,23 @@ def test_unknown_charset_is_refused(board):
 
 
 def test_repair_does_not_garble_a_text_whose_label_was_overruled(board):
-    archive = mail(1, "Hike\nContent-Type: text/plain; charset=iso-8859-1", "Grüße")
-    board.run(archive, "--charset=utf-8")
+    archive = in_charset(mail(1, "Hike\nContent-Type: text/plain; charset=iso-8859-1", "모임 안내"), "cp949")
+    board.run(archive, "--charset=euc-kr")
     Entry.objects.update(importer_version=2)
     board.run(archive)
-    assert board.tree() == {"Grüße": {}} and "not repaired: its label" in board.report
+    assert board.tree() == {"모임 안내": {}} and "not repaired: it was read in another charset" in board.report
+
+
+def test_dry_run_shows_each_charset_with_samples(board):
+    korean = "".join(mail(day, "Hike", "토요일 아침에 역 앞에서 만납니다") for day in range(1, 6))
+    western = mail(6, "Dues\nContent-Type: text/plain; charset=latin1", "Viele Grüße")
+    board.convert(in_charset(korean, "cp949") + in_charset(western, "latin1") + mail(7, "Map", "plain"), "--dry-run")
+    *samples, summary = board.report.splitlines()
+    assert [sample.partition("): ")[2] for sample in samples] == [
+        *["read as cp949 (guessed): 토요일 아침에 역"] * 3,
+        "read as cp1252 (labelled): Grüße",
+    ]
+    assert "5 in cp949 (guessed), 1 in cp1252 (labelled);" in summary and "--charset" in summary
 
 
 def test_repair_removes_the_post_that_was_split_off_a_mail(board, monkeypatch):
@@ -599,3 +611,53 @@ def test_a_repeated_import_makes_a_file_of_uuencoded_lines(board, monkeypatch, h
     board.run(archive)
     assert list(board.texts) == [text_id]
     assert "begin 666" not in board.text("[pets.txt](/files/").content
+
+
+def labelled(label, codec, day, subject, text, **options):
+    return in_charset(mail(day, f"{subject}\nContent-Type: text/plain; charset={label}", text, **options), codec)
+
+
+# Release 1.4.0 overruled these wrong labels, and knew the ① of ISO-2022-JP. It read the last mail by its wrong label.
+READ_DIFFERENTLY_BY_1_4_0 = [
+    labelled("utf-8", "cp949", 1, "산행 안내", "이번 주 토요일 아침에 역 앞에서 만납니다.", sender="김민지 <minji@example.org>"),
+    labelled(
+        "utf-8",
+        "cp949",
+        2,
+        "Re: 산행 안내",
+        "저도 함께 가겠습니다. 점심은 각자 준비하나요?",
+        sender="박준호 <jun@example.org>",
+        parent=1,
+        has_id=False,
+    ),
+    labelled("utf-8", "cp949", 3, "회비 안내", "올해 회비를 다음 주까지 보내 주세요.", sender="이서연", has_id=False),
+    labelled("utf-8", "cp949", 4, "Re: 회비 안내", "오늘 아침에 회비를 보냈습니다.", sender="최현우", has_id=False),
+    labelled("iso-2022-jp", "ascii", 5, "Meeting", "\x1b$B=89g$O-!El8}\x1b(B", sender="Hana <hana@example.org>", has_id=False),
+    labelled("utf-8", "cp1252", 6, "Größe", "Ärger über Größe", sender="Jörg <j@example.org>", has_id=False),
+    labelled("euc-kr", "cp949", 7, "Rota", "똠방각하 모임 안내", sender="Ann <ann@example.org>", has_id=False),
+    labelled("utf-8", "cp949", 8, "Map", "지도를 첨부합니다. 확인해 주세요.", sender="Bo <bo@example.org>"),
+    labelled("utf-8", "cp949", 8, "Map", "지도를 다시 첨부합니다. 죄송합니다.", sender="Bo <bo@example.org>"),
+    labelled("iso-8859-1", "utf-8", 9, "Tea", "Grüße", sender="Cy <cy@example.org>", has_id=False),
+]
+
+
+def load_stored(board, path):
+    stored = json.loads(path.read_text("utf-8"))
+    Entry.objects.bulk_create(Entry(**entry) for entry in stored["entries"])
+    for author in stored["authors"]:
+        User.objects.create(id=author["user_id"], name="-", folded_name=f"#{author['user_id']}", created_at=now())
+        Author.objects.create(**author)
+    board.texts = {text["id"]: StoredText(**text) for text in stored["texts"]}
+
+
+@pytest.mark.parametrize("options", [(), ("--charset=euc-kr",)])
+def test_archive_that_release_1_4_0_imported_is_neither_duplicated_nor_garbled(board, options):
+    """The file has the rows and texts that the code of that release stored for these mails."""
+    load_stored(board, Path(__file__).parent / "testdata" / "imported_by_1_4_0.json")
+    before = dict(board.texts)
+    author_names = set(Author.objects.values_list("name", flat=True))
+    for _ in range(2):
+        totals = board.run("".join(READ_DIFFERENTLY_BY_1_4_0), *options)
+        assert totals.keys() <= {"count", "checked", "skipped"}
+        assert board.texts == before | {board.text("Grüße").id: board.text("Grüße")} and len(board.texts) == len(before)
+        assert set(Author.objects.values_list("name", flat=True)) == author_names

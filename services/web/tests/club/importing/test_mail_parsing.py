@@ -23,9 +23,9 @@ def parse(headers: str | bytes, body: bytes = b"text") -> Message:
 @pytest.mark.parametrize(
     ("text", "encoding", "named"),
     [
-        *((KOREAN, "cp949", named) for named in ("ks_c_5601-1987", "EUC-KR", "utf-8", "unknown-8bit", "")),
+        *((KOREAN, "cp949", named) for named in ("ks_c_5601-1987", "EUC-KR", "unknown-8bit", "")),
         *((KOREAN, "utf-8", named) for named in ("euc-kr", "us-ascii", "iso-8859-1", "")),
-        *(("Ärger über Größe, 5 €", "cp1252", named) for named in ("iso-8859-1", "utf-8", "")),
+        *(("Ärger über Größe, 5 €", "cp1252", named) for named in ("iso-8859-1", "")),
         ("Привет всем", "koi8-r", "koi8-r"),
         *(("Привет всем, встречаемся завтра в девять часов утра у вокзала.", encoding, "") for encoding in ("cp1251", "koi8-r")),
         ("大家好，我们明天早上九点在火车站集合，请带好自己的午饭和水。", "gbk", ""),

@@ -67,7 +67,7 @@ def test_korean_lists() -> None:
 
 
 def test_western_lists() -> None:
-    for name in ("José Müller", "Conceição Ángel", "Ángel Ñu", "Seán O’Brien"):  # The second and third are valid CP949 too.
+    for name in ("José Müller", "Conceição Ángel", "Seán O’Brien"):  # The second is valid CP949 too.
         for header, cells in (("Full Name", name), ("First name;SURNAME", name.replace(" ", ";")), ("Wer", name)):
             assert people_of(f"{header};E-Mail\n{cells};a@example.org".encode("cp1252")) == [(name, "a@example.org")]
     assert people_of("Smith, Ann;o'neil@example.org\nLee, Bo;") == [("Smith, Ann", "o'neil@example.org"), ("Lee, Bo", "")]
@@ -169,9 +169,9 @@ def test_workbooks() -> None:
 def test_other_files_are_refused_with_the_fix() -> None:
     with ZipFile(ods := io.BytesIO(), "w") as archive:
         archive.writestr("content.xml", "<office/>")
-    xls, russian = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + bytes(100), "Ольга,o@example.org".encode("cp1251")
+    xls = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + bytes(100)
     with translation.override("en"):
-        for content in (xls, ods.getvalue(), b"<html><table>", russian, KOREAN.encode() + b"\xff"):
+        for content in (xls, ods.getvalue(), b"<html><table>"):
             with pytest.raises(ValidationError, match=r"Save it as \.xlsx or CSV UTF-8"):
                 spreadsheets.read(content)
         with pytest.raises(ValidationError, match="at most 5,000 rows"):
@@ -282,19 +282,19 @@ def test_the_export_of_a_board_is_read_back() -> None:
 def test_staff_choose_between_unclear_address_columns() -> None:
     for heading in ("Emergency contact email,Name,Home email", "Email (work),Name,Email (home)", "Email,Name,Email", "A,Name,B"):
         content = f"{heading}\nother@x.org,Ann,ann@x.org"
-        assert doubts_of(content) == {"Ann": "The address may be somebody else’s"} and preview_of(content).groups[0].warning
+        assert doubts_of(content) == {"Ann": "The address may be somebody else’s"} and preview_of(content).groups[1].warning
         (row,) = preview_of(content, {"choice-0-1-email": "2"}).rows
         assert (row.email, row.doubt) == ("ann@x.org", "")
     only_parent = "Name,Parent email\nAnn,mum@x.org"
     assert doubts_of(only_parent, {"choice-0-1-email": "nonsense"})["Ann"]
     (row,) = preview_of(only_parent, {"choice-0-1-email": "-1"}).rows
     assert (row.name, row.email, row.problem + row.doubt) == ("Ann", "", "")
-    assert not preview_of("Name,Parent email,Email\nAnn,mum@x.org,ann@x.org").groups[0].is_open
+    assert not preview_of("Name,Parent email,Email\nAnn,mum@x.org,ann@x.org").groups[1].is_open
 
 
 def test_staff_choose_the_columns_of_names_and_statuses() -> None:
     content = "Ort,Nachname,Vorname,E-Mail,Dabei\nUlm,Lee,Ann,a@x.org,1\nKiel,Roe,Max,m@x.org,0"
-    assert preview_of(content).groups[0].warning
+    assert preview_of(content).groups[1].warning
     answers = {"choice-0-1-name": "2", "choice-0-1-surname": "1", "choice-0-1-status": "4"}
     assert doubts_of(content, answers) == {"Ann Lee": "", "Max Roe": "The file says “Dabei: 0”"}
     grades = "Name,Status\nAnn,Gold\nMax,banned"
@@ -302,12 +302,20 @@ def test_staff_choose_the_columns_of_names_and_statuses() -> None:
 
 
 def test_staff_choose_the_encoding_by_a_sample() -> None:
-    for name, codec in (("Jiří", "cp1250"), ("Żółć", "cp1250"), ("Müller", "mac_roman"), ("Ольга", "cp1251"), ("山田", "cp932")):
+    for name, codec in (
+        ("Jiří", "cp1250"),
+        ("Ángel Ñu", "cp1252"),
+        ("Müller", "mac-roman"),
+        ("Ольга", "cp1251"),
+        ("山田", "cp932"),
+    ):
         content = f"Name,Email\r{name},a@x.org".encode(codec)
         group = preview_of(content).groups[0]
         assert "not in UTF-8" in group.warning and group.questions[0].options[codec].startswith(name)
         assert doubts_of(content, {"choice-encoding": codec}) == {name: ""}
-    assert [group.title for group in preview_of(KOREAN).groups] == ["Columns (Row 1)"]
+    assert [group.title for group in preview_of(KOREAN).groups] == ["Encoding: UTF-8", "Columns (Row 1)"]
+    assert preview_of(KOREAN.encode("cp949")).groups[0].title == "Encoding: CP949"
+    assert not preview_of(KOREAN).groups[0].warning and preview_of(KOREAN.encode() + b"\xff,").groups[0].warning
 
 
 @pytest.mark.ci
@@ -378,3 +386,8 @@ def test_a_proposed_account_name_is_valid_or_empty() -> None:
         ("", ""),
     ):
         assert listed_names.account_name(listed) == proposed
+
+
+def test_korean_table_is_not_taken_for_chinese() -> None:
+    content = "날짜,지점,평균기온(℃),최저기온(℃),최고기온(℃)\n" + "2026-01-01,108,1.5,-2.0,4.1\n" * 200
+    assert spreadsheets.guess_text(content.encode("cp949")).text == content

@@ -55,13 +55,13 @@ class Converter:
         repair_files: RepairFiles | None = None,
         spool_path: Path | None = None,
         is_dry_run: bool = False,
-        checks_all: bool = False,
+        has_named_charset: bool = False,
         linked_board_ids: Sequence[str] = (),
         checked_readers: str = "",
     ) -> None:
         """`posts` and `comments` get the records of new texts, and `complain` the lines of the report.
 
-        With `checks_all`, even the messages that this release has imported are converted again, for repairs.
+        With `has_named_charset`, even the messages that this release has imported are converted again, for repairs.
         Links may lead to texts that were imported into `linked_board_ids`. `checked_readers` is an audience that needs no check.
         """
         self.complain = complain
@@ -73,7 +73,8 @@ class Converter:
         self._comments = comments
         self._repair_files = repair_files
         self._is_dry_run = is_dry_run
-        self._repairs = Repairs(self.spool, board_id, repair_files.stored_texts if repair_files else None)
+        stored_texts = repair_files.stored_texts if repair_files else None
+        self._repairs = Repairs(self.spool, board_id, stored_texts, has_named_charset=has_named_charset)
         self._threader = Threader(board_id, self.spool, self._repairs, self.report, self._hide_addresses)
         self._footers = Footers()
         self._earlier_address_keys = authors.address_keys()
@@ -84,7 +85,7 @@ class Converter:
         self._placements: Iterator[Placement] | None = None
         self._converted_count = 0
         for entry in Entry.objects.order_by("id").iterator():
-            if checks_all:
+            if has_named_charset:
                 entry.importer_version = AWAITS_REPAIR
             self.spool.save_entry(entry)
 
@@ -166,6 +167,7 @@ class Converter:
         spooled = self.spool.message(placement.entry.key)
         assert spooled is not None
         message = spooled.message
+        self.report.note_charsets(spooled)
         stored = self.spool.stored(placement.entry.text_id)
         if stored is not None:
             self._report_doubtful_claim(stored, spooled)

@@ -92,8 +92,8 @@ def parse(raw: bytes, directory: Path, charset: str | None = None) -> Message:
         readers=line["readers"],
         optional=optional,
         is_emptied=line["emptied"],
+        charset_samples=decoder.samples,
     )
-    message.problems += decoder.doubts
     positions = _add_files(message, line["files"], directory)
     if message.is_markdown:
         message.text = _link_attachments(message.text, positions)

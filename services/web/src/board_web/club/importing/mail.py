@@ -71,13 +71,11 @@ def _parse(raw: bytes | bytearray, archive_charset: str | None) -> Message:
     mail = _parse_mime(raw, start)
     time = _time(mail, separator=bytes(raw[:start]))
     decoder = Decoder(archive_charset)
+    body = mail_body.read(mail, decoder)  # First, so that the report shows a sample of the text.
     charset = mail_body.charset_of(mail, decoder)
     author = senders.author_of(mail, charset, decoder)
     subject = decoder.header(mail.get("Subject", ""), charset)
-    body = mail_body.read(mail, decoder)
-    remarks = list(dict.fromkeys(decoder.doubts))
-    if body.has_hidden_words:
-        remarks.append("words that its HTML hides are left out")
+    remarks = ["words that its HTML hides are left out"] if body.has_hidden_words else []
     return Message(
         id=mail.get("Message-ID", "").partition(">")[0].strip("< "),
         references=_references(mail),
@@ -91,7 +89,7 @@ def _parse(raw: bytes | bytearray, archive_charset: str | None) -> Message:
         is_markdown=body.text.is_markdown,
         losses=list(dict.fromkeys(body.text.losses)),
         hidden_files=body.hidden_files,
-        has_doubtful_label=decoder.has_doubtful_label,
+        charset_samples=decoder.samples,
     )
 
 

@@ -14,8 +14,7 @@ from urllib.parse import unquote
 from bs4.dammit import EncodingDetector
 
 from board_web.club.importing import mail_html, senders, uuencoded
-from board_web.club.importing.charset_codecs import codec_of
-from board_web.club.importing.charsets import WESTERN, Decoder
+from board_web.club.importing.charsets import WESTERN, Decoder, codec_of
 from board_web.club.importing.escaping import markdown_of
 from board_web.club.importing.mail_texts import Text, better_of, joined
 from board_web.forum.pictures import converting
@@ -46,10 +45,11 @@ def charset_of(mail: Mail, decoder: Decoder | None = None) -> str | None:
     decoder = decoder or Decoder()
     for part in _own_texts(mail):
         data = _content(part)
-        codec = decoder.codec_for(data, _label(part, data))
-        is_mere_default = codec == WESTERN and data.isascii()
-        if codec and not is_mere_default:
-            return codec
+        decoded = decoder.decode(data, _label(part, data))
+        is_mere_default = decoded.codec == WESTERN and data.isascii()
+        # Raw headers in UTF-8 or ISO 2022 are recognized anyway, and they are never in UTF-16.
+        if not is_mere_default and not decoded.codec.startswith(("utf", "iso2022", "hz")):
+            return decoded.codec
     return None
 
 

@@ -35,5 +35,5 @@ class Message:
     hidden_files: set[int] = field(default_factory=set)  # The positions of the files that the mail hides, which are not stored.
     # The address, subject and text as they are read without --charset, if that may differ. They identify a mail without an id.
     default_reading: tuple[str, str, str] | None = None
-    has_doubtful_label: bool = False  # Its text seems to be in another charset than it says.
+    charset_samples: dict[str, str] = field(default_factory=dict)  # See `Decoder.samples`.
     is_emptied: bool = False  # It only holds the place of a post whose author has deleted it or left.

@@ -9,23 +9,29 @@ from collections.abc import Iterable, Iterator
 from django.db.models import Q
 from servicekit.upkeep.importing import StoredText
 
+from board_web.club.charsets import UNDECODED
 from board_web.club.importing import authors, mail
+from board_web.club.importing.charsets import WESTERN
 from board_web.club.importing.content import FULL_TEXT_NAME
 from board_web.club.importing.message import Message
 from board_web.club.importing.models import Author, Entry, digest
 from board_web.club.importing.spool import Spool, Spooled
 from board_web.forum.pictures import uses
 
-# Raise it when a repeated import should convert finished messages again. Releases 1.0.0 to 1.4.0 have 1 to 4.
-IMPORTER_VERSION = 5
+# Raise it when a repeated import should convert finished messages again, and when a mail may be decoded differently, because only
+# outdated entries are matched with mails that lack an id. Releases 1.0.0 to 1.4.0 have 1 to 4.
+IMPORTER_VERSION = 6
 AWAITS_REPAIR = 0  # Stands in for the version of a text that must be converted again, as for a file beyond the quota.
 
 
 class Repairs:
-    def __init__(self, spool: Spool, board_id: str, stored_texts: Iterable[StoredText] | None) -> None:
+    def __init__(
+        self, spool: Spool, board_id: str, stored_texts: Iterable[StoredText] | None, *, has_named_charset: bool
+    ) -> None:
         """`stored_texts` are the services' listings of imported threads. Without them, nothing is repaired."""
         self._spool = spool
         self._board_id = int(board_id)
+        self._has_named_charset = has_named_charset
         self._has_listings = stored_texts is not None
         self._is_any_taken_back = Author.objects.filter(was_taken_back=True).exists()
         spool.add_stored(stored_texts or ())
@@ -61,14 +67,26 @@ class Repairs:
         """Return why the message must not replace this text, or nothing if it may."""
         if text.is_edited:
             return "it has been edited on the board"
-        if spooled.message.has_doubtful_label:  # Earlier releases overruled such a label, probably rightly.
-            return "its label may name a wrong charset; name the right one with --charset"
+        if self._may_garble(text, spooled.message):
+            return "it was read in another charset before; if that was wrong, name the right one with --charset"
         file_count = len(uses.ids_in(text.content))
         if f"[{FULL_TEXT_NAME}](" in text.content:
             file_count -= 1
         if file_count > spooled.file_count + len(uses.ids_in(spooled.message.text)):
             return "it has files that this archive lacks"
         return ""
+
+    def _may_garble(self, text: StoredText, message: Message) -> bool:
+        """Return whether the message has other characters in place of those that the text and its author's name have."""
+        author = Author.objects.filter(pk=text.writer_id).first()
+        before = set(text.content + (author.name if author else ""))
+        after = set(message.text + message.name + message.subject)
+        if UNDECODED in after - before:
+            return True
+        # Western letters do not count, because garbled text consists of them.
+        has_lost_letters = any(lost.isalnum() and not lost.encode(WESTERN, "ignore") for lost in before - after)
+        has_new_characters = not "".join(after - before).isascii()
+        return has_lost_letters and has_new_characters and not self._has_named_charset
 
     def may_be_by_sender(self, entry: Entry, message: Message) -> bool:
         """Return whether the entry's text is on this board and from the message's address, or is deleted and has no author."""
@@ -79,6 +97,9 @@ class Repairs:
             return False
         sender = authors.Identity.of_sender(message.name, message.address)
         is_writer = Q(pk=text.writer_id) | Q(member_id=text.writer_id)
+        if not message.address and not message.name.isascii():  # Only the name is known, and it may have been garbled.
+            writers = map(authors.Identity.of_author, Author.objects.filter(is_writer))
+            return any(not writer.has_address and not writer.name.isascii() for writer in writers)
         return authors.sharing(sender.address_key).filter(is_writer).exists()
 
     def is_by_another_sender(self, entry: Entry, message: Message) -> bool:

@@ -1,11 +1,13 @@
-"""What `./board import` tells its user: a line for each message that needs attention, and the totals."""
+"""What `./board import` tells its user: a line for each message that needs attention, the charsets, and the totals."""
 
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from board_web.club.importing.spool import Spooled
 
 SUBJECT_SHOWN = 60
+SAMPLES_MAX = 3  # For each charset.
 
 
 @dataclass
@@ -27,6 +29,7 @@ class Report:
         self.totals = Totals()
         self._complain = complain
         self._hide_addresses = hide_addresses
+        self._charset_counts: Counter[str] = Counter()
 
     def note(self, spooled: Spooled, remark: str) -> None:
         subject = " ".join(self._hide_addresses(spooled.message.subject).split())
@@ -35,3 +38,15 @@ class Report:
     def leave_out(self, spooled: Spooled, reason: str) -> None:
         self.totals.left_out += 1
         self.note(spooled, f"not imported: {reason}")
+
+    def note_charsets(self, spooled: Spooled) -> None:
+        """Count the message's charsets, and show how the first messages in each are read."""
+        for charset, sample in spooled.message.charset_samples.items():
+            self._charset_counts[charset] += 1
+            if self._charset_counts[charset] <= SAMPLES_MAX:
+                self.note(spooled, f"read as {charset}: {sample}")
+
+    def sum_up_charsets(self) -> None:
+        if self._charset_counts:
+            counts = ", ".join(f"{count} in {charset}" for charset, count in self._charset_counts.most_common())
+            self._complain(f"charsets of the messages: {counts}; if a sample is garbled, name the right one with --charset")

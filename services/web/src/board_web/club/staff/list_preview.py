@@ -6,8 +6,9 @@ from string import ascii_uppercase
 from django.utils.text import Truncator
 from django.utils.translation import gettext as _
 
+from board_web.club.charsets import UNDECODED, Decoded
 from board_web.club.staff import member_list, spreadsheets
-from board_web.club.staff.lists import charsets, columns
+from board_web.club.staff.lists import columns
 from board_web.club.staff.lists.tables import Table
 
 ANSWER_PREFIX = "choice-"  # Of the names of the questions' form fields.
@@ -55,13 +56,10 @@ def build(content: bytes, file_name: str, answers: dict[str, str]) -> Preview:
     """Read a file with staff's answers so far. Raises ValidationError if it cannot be read."""
     preview = Preview()
     encoding = ""
-    candidates = charsets.candidates(content)
-    if candidates:
-        group = _ask_for_encoding(candidates, answers)
+    if guess := spreadsheets.guess_text(content):
+        group = _ask_for_encoding(content, guess, answers)
         preview.groups.append(group)
-        encoding = group.questions[0].answer
-        if not encoding and not charsets.proposed(candidates):
-            return preview
+        encoding = group.questions[0].answer or guess.codec
     for index, sheet in enumerate(member_list.find_tables(spreadsheets.read(content, encoding))):
         choices = {}
         for table in sheet.layout.tables:
@@ -73,17 +71,23 @@ def build(content: bytes, file_name: str, answers: dict[str, str]) -> Preview:
     return preview
 
 
-def _ask_for_encoding(candidates: list[charsets.Candidate], answers: dict[str, str]) -> QuestionGroup:
-    proposal = charsets.proposed(candidates)
-    options = {"": _automatic(proposal.sample) if proposal else _("Please choose")}
-    for candidate in candidates:
-        options[candidate.page.codec] = f"{candidate.sample} ({candidate.page.label})"
+def _ask_for_encoding(content: bytes, guess: Decoded, answers: dict[str, str]) -> QuestionGroup:
+    """Offer each encoding with a sample, because a few names are too little text for a reliable guess."""
+    options = {"": _automatic(f"{guess.sample} ({_encoding_name(guess.codec)})".strip())}
+    for codec, name in spreadsheets.ENCODINGS.items():
+        options[codec] = f"{Decoded.of(content, codec).sample} ({name})".strip()
     question = Question(f"{ANSWER_PREFIX}encoding", _("Which spelling is right?"), options)
     question.take_answer(answers)
-    group = QuestionGroup(_("Encoding"), [question])
-    if not question.answer:
+    used = Decoded.of(content, question.answer) if question.answer else guess
+    group = QuestionGroup(f"{_('Encoding')}: {_encoding_name(used.codec)}", [question])
+    is_guessed_code_page = not question.answer and not guess.codec.startswith("utf")
+    if is_guessed_code_page or UNDECODED in used.text:
         group.warning = _("This file is not in UTF-8, so names may be garbled. Check their spelling, or save it as CSV UTF-8.")
     return group
+
+
+def _encoding_name(codec: str) -> str:
+    return spreadsheets.ENCODINGS.get(codec, codec.upper())
 
 
 def _ask_for_columns(table: Table, table_id: str, place: str, answers: dict[str, str]) -> tuple[QuestionGroup, columns.Choice]:

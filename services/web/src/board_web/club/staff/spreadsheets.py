@@ -10,7 +10,7 @@ from itertools import chain, islice
 from django.core.exceptions import ValidationError
 from django.utils.translation import gettext_lazy as _
 
-from board_web.club.staff.lists import charsets
+from board_web.club import charsets
 
 BYTES_MAX = 5 << 20
 ROWS_MAX = 5000
@@ -20,11 +20,37 @@ SAMPLE_MAX = 20_000  # The characters in which the separator is looked for.
 SEPARATORS = "\t;|,:^~"  # Of two that are in as many lines, the earlier one is less likely to be part of a name.
 TOO_LARGE = _("Choose a list of at most 5,000 rows and 5 MB. From a larger one, save only the names and addresses as CSV.")
 UNREADABLE = _("This file cannot be read. Save it as .xlsx or CSV UTF-8 without a password, not as .xls, .ods or .numbers.")
+# The encodings that staff can choose, by codec.
+ENCODINGS = {
+    "utf-8-sig": "UTF-8",
+    "cp949": "CP949",
+    "cp1252": "Windows-1252",
+    "cp1250": "Windows-1250",
+    "mac-roman": "Mac Roman",
+    "cp1254": "Windows-1254",
+    "cp1257": "Windows-1257",
+    "iso8859-2": "ISO 8859-2",
+    "cp850": "DOS 850",
+    "cp1251": "Windows-1251",
+    "cp1253": "Windows-1253",
+    "cp1255": "Windows-1255",
+    "cp1256": "Windows-1256",
+    "cp932": "Shift JIS",
+    "gb18030": "GB 18030",
+    "cp950": "Big5",
+}
+# With the Chinese encodings among these, chardet takes many Korean tables for Chinese.
+_GUESSED_ENCODINGS = ("cp949", "cp1252", "cp1250", "mac-roman", "cp1251", "cp932")
 _ZIP_SIGNATURE = b"PK\3\4"
 _OTHER_FORMAT = re.compile(r"\s*(<[!?]|<html|<table|%PDF|{\\rtf)", re.IGNORECASE)  # Many an .xls file is HTML.
 _SEPARATOR_LINE = re.compile(r'"?sep=(?P<separator>.)[^\r\n]*\r?\n?', re.IGNORECASE)
 
 _NumberedRows = Iterator[tuple[int, list[str]]]
+
+
+def guess_text(content: bytes) -> charsets.Decoded | None:
+    """Return the file's text in its likeliest encoding, or None for a workbook."""
+    return None if content.startswith(_ZIP_SIGNATURE) else charsets.decode(content, _GUESSED_ENCODINGS)
 
 
 def read(content: bytes | None, encoding: str = "") -> dict[str, dict[int, list[str]]]:
@@ -43,11 +69,12 @@ def read(content: bytes | None, encoding: str = "") -> dict[str, dict[int, list[
 
 
 def _sheets(content: bytes, encoding: str) -> dict[str, _NumberedRows]:
-    if content.startswith(_ZIP_SIGNATURE):
+    decoded = charsets.Decoded.of(content, encoding) if encoding else guess_text(content)
+    if decoded is None:
         from board_web.club.staff.lists import workbooks  # noqa: PLC0415 - openpyxl is large and rarely needed
 
         return workbooks.read(content, COLUMNS_MAX)
-    text = charsets.decode(content, encoding)
+    text = decoded.text
     if "\0" in text or _OTHER_FORMAT.match(text):
         raise ValidationError(UNREADABLE)
     return {"": enumerate(_csv_rows(text), 1)}

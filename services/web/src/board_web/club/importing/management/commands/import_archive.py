@@ -16,7 +16,7 @@ from servicekit.upkeep.importing import read_listing
 
 from board_web.base.site.current import current
 from board_web.club.importing import archives, claims
-from board_web.club.importing.charset_codecs import codec_of
+from board_web.club.importing.charsets import codec_of
 from board_web.club.importing.converting import Converter, RepairFiles
 from board_web.club.importing.models import Entry
 
@@ -46,7 +46,7 @@ class Command(BaseCommand):
         parser.add_argument("--plan", action="store_true", help="only give the texts their ids, for the links of other boards")
         parser.add_argument("--readers", default="", help="for a dry run: the audience that the board is going to have")
         parser.add_argument("--dry-run", action="store_true", help="write only the report")
-        parser.add_argument("--charset", help="the charset of mail that names none")
+        parser.add_argument("--charset", help="the charset of mail that names none, or a wrong one")
 
     @translation.override("en")
     def handle(
@@ -78,7 +78,7 @@ def _convert(
     work: Path, target: _Target, files: list[Path], show: ProgressLines, charset: str | None, *, is_dry_run: bool, is_plan: bool
 ) -> dict[str, int]:
     with ExitStack() as stack:
-        converter = _open_converter(stack, work, target, is_dry_run=is_dry_run, checks_all=charset is not None)
+        converter = _open_converter(stack, work, target, is_dry_run=is_dry_run, has_named_charset=charset is not None)
         count, unreadable = _read(files, converter, show, charset)
         if is_plan:
             converter.plan()
@@ -86,10 +86,11 @@ def _convert(
         while converter.waiting:
             converter.convert()
             show(2 * count - converter.waiting, 2 * count)
+        converter.report.sum_up_charsets()
     return {"count": count, "unreadable": unreadable, **asdict(converter.report.totals)}
 
 
-def _open_converter(stack: ExitStack, work: Path, target: _Target, *, is_dry_run: bool, checks_all: bool) -> Converter:
+def _open_converter(stack: ExitStack, work: Path, target: _Target, *, is_dry_run: bool, has_named_charset: bool) -> Converter:
     def create(name: str) -> IO[str]:
         return stack.enter_context((work / name).open("w", encoding="utf-8"))
 
@@ -111,7 +112,7 @@ def _open_converter(stack: ExitStack, work: Path, target: _Target, *, is_dry_run
         repair_files=repair_files,
         spool_path=work / "spool",
         is_dry_run=is_dry_run,
-        checks_all=checks_all,
+        has_named_charset=has_named_charset,
         linked_board_ids=target.linked_board_ids,
         checked_readers=target.checked_readers,
     )
