@@ -14,9 +14,10 @@ RUN useradd --uid 1000 --no-create-home board
 FROM runtime AS base
 ENV PYTHONDONTWRITEBYTECODE=""
 COPY LICENSE constraints.txt ./
-COPY tools/install.py tools/
+COPY tools/pinned_uv.py tools/
 # pdm-backend builds the members; pinned as all else.
-RUN python3 -m venv --without-pip /opt/venv && python3 tools/install.py --quiet pdm-backend
+RUN python3 -m venv --without-pip /opt/venv
+RUN python3 tools/pinned_uv.py pip install --quiet -c constraints.txt pdm-backend pip
 
 # The official base image has Python's headers. One with Debian's own Python needs a package for them.
 FROM runtime AS compiler
@@ -28,8 +29,8 @@ RUN headers=$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))
 FROM compiler AS record-loop
 COPY --from=base /opt/venv /opt/venv
 COPY constraints.txt ./
-COPY tools/install.py tools/
-RUN python3 tools/install.py --quiet cython
+COPY tools/pinned_uv.py tools/
+RUN python3 tools/pinned_uv.py pip install --quiet -c constraints.txt cython
 COPY libs/wire/compile_walk.py libs/wire/
 COPY broker/src/tinykraft/log/record_walk.py broker/src/tinykraft/log/record_walk.pxd broker/src/tinykraft/log/
 RUN TINYKRAFT_COMPILED=1 python3 libs/wire/compile_walk.py --into "/compiled$(echo /opt/venv/lib/python3*/site-packages)"
@@ -37,8 +38,8 @@ RUN TINYKRAFT_COMPILED=1 python3 libs/wire/compile_walk.py --into "/compiled$(ec
 FROM base AS broker-build
 COPY libs/wire libs/wire
 COPY broker broker
-RUN python3 tools/install.py --quiet --no-build-isolation './broker[oauth,tls]' && \
-    pip uninstall --quiet --yes pdm-backend pip uv && python3 -m compileall -q -j 0 /opt/venv/lib
+RUN python3 tools/pinned_uv.py pip install --quiet -c constraints.txt --no-build-isolation './broker[oauth,tls]' && \
+    pip uninstall --quiet --yes pdm-backend pip && rm -r /opt/venv/uv && python3 -m compileall -q -j 0 /opt/venv/lib
 COPY --from=record-loop /compiled/opt/venv /opt/venv
 RUN python3 -c 'from tinykraft.log.walk_loader import FORM, IS_COMPILED; assert IS_COMPILED, FORM'
 
@@ -92,7 +93,7 @@ RUN pip wheel --quiet --no-build-isolation --no-deps --wheel-dir /wheel . && pyt
 # Installed once for all services, and again only when that list or a pin changes.
 FROM base AS dependencies-build
 COPY --from=wheel /requirements.txt ./
-RUN python3 tools/install.py --quiet -r requirements.txt && pip uninstall --quiet --yes uv
+RUN python3 tools/pinned_uv.py pip install --quiet -c constraints.txt -r requirements.txt && rm -r /opt/venv/uv
 # A container cannot keep bytecode, so all is compiled here but the large parts that no service imports. Like pip, this ignores
 # the files that are no valid Python.
 RUN python3 -m compileall -qq -j 0 -x '/(pip|pdm|prompt_toolkit|django/contrib/gis|tests)/' /opt/venv/lib || true

@@ -1,6 +1,6 @@
 """`./board release --pins`: lists the pins that have a newer release, and fails if a sensitive one has no recorded reason.
 
-tools/pin_reasons.toml names the sensitive packages and holds the reasons. uv finds the releases in the index that pip is
+tools/pin_reasons.toml names the sensitive packages and holds the reasons. uv finds the releases in the index that it or pip is
 configured with. It leaves out yanked releases, those without a wheel, and pre-releases unless the pin is one.
 """
 
@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from itertools import zip_longest
 from pathlib import Path
 
-import install
+import pinned_uv
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
@@ -74,18 +74,18 @@ def read_policy(root: Path) -> Policy:
 
 def index_environment() -> dict[str, str]:
     """Return the variables that point uv at pip's index. Raises PinsError."""
-    try:
-        settings = install.pip_settings()
-        settings.pop("find-links", None)  # Local wheels would answer in place of an index that lacks the package.
-        return install.uv_environment(settings)
-    except install.NeedsPip as error:
-        raise PinsError(str(error)) from error
+    settings = pinned_uv.pip_settings()
+    if pinned_uv.has_no_index(settings):
+        raise PinsError("pip has the setting no-index")
+    environment = pinned_uv.uv_environment(settings)
+    environment.pop("UV_FIND_LINKS", None)  # Local wheels would answer in place of an index that lacks the package.
+    return environment
 
 
 def resolve(requirements: list[str], oldest_python: str, environment: dict[str, str]) -> set[Pin]:
     """Return the newest release for each requirement, and a second one where newer Pythons get another. Raises PinsError."""
     options = ("--quiet", "--no-deps", "--universal", f"--python-version={oldest_python}", "--only-binary=:all:")
-    command = [*install.PYTHON, "-m", "uv", "pip", "compile", "--python", sys.executable, *options, "-"]
+    command = [sys.executable, "-P", "-m", "uv", "pip", "compile", "--python", sys.executable, *options, "-"]
     try:
         done = subprocess.run(
             command,

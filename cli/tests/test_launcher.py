@@ -1,12 +1,10 @@
-"""Tests of the shell script `./board`, with a fake Python that records the calls of venv and pip and installs nothing.
+"""Tests of the shell script `./board`, with a fake Python that records the calls of venv and uv and installs nothing.
 
-The launcher creates a virtual environment, installs the checkout's packages (MEMBERS) when their requirements have changed, and
-then runs `python -m board_cli`. One installation calls tools/install.py, which is recorded as "pip", twice: for the build back
-ends, and for the packages. The file `.board-installing` exists meanwhile.
+The launcher creates a virtual environment, calls `uv sync` when the requirements have changed, and runs `python -m board_cli`.
 
-Variables steer the fake Python: PIP_FAILS makes pip fail, PIP_WAITS makes it wait until that file exists, LOCKS is code to run
-before the launcher's locking code, and FAKE_ALL keeps other calls from reaching the real Python. In place of a command, it prints
-"runs ARGUMENTS data DATA_DIRECTORY". FAKE_VERSION is the version that it reports.
+Variables steer the fake Python: UV_FAILS makes `uv sync` fail, UV_WAITS makes it wait until that file exists, and LOCKS is code
+to run before the launcher's locking code. In place of a command, it prints "runs ARGUMENTS data DATA_DIRECTORY". FAKE_VERSION is
+the version that it reports.
 """
 
 import os
@@ -14,28 +12,20 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 from pathlib import Path
 
 import pytest
 from waiting import wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
-MEMBERS = (
-    "libs/wire",
-    "libs/cluster",
-    "libs/lessons",
-    "libs/rules",
-    "broker",
-    "libs/events",
-    "libs/servicekit",
-    "services/article",
-    "services/comment",
-    "services/popular",
-    "services/read-view",
-    "cli",
-    "simulation",
-    "playground",
+LOOP = "broker/src/tinykraft/log/record_walk.py"
+INPUTS = (
+    "constraints.txt",
+    "pyproject.toml",
+    "cli/pyproject.toml",
+    "libs/wire/pyproject.toml",
+    "services/web/pyproject.toml",
+    LOOP,
 )
 # This stands in for both the system's and the environment's Python, and records its calls in $CALLS.
 FAKE_PYTHON = f"""#!/bin/sh
@@ -50,23 +40,17 @@ case "$1 ${{2:-}}" in
         mkdir -p "$directory/bin"
         printf 'command = python %s\\n' "$*" >"$directory/pyvenv.cfg"
         cp "$0" "$directory/bin/python" ;;
-    *remind.py*) shift 2; exec "$@" 2>&1 ;;
-    "-m compileall") echo "$*" >>"$CALLS.bytecode" ;;
-    "-m pip" | */install.py*)
-        printf 'pip %s\\n' "$*" >>"$CALLS"
-        echo "Collecting one (from -r /내려받은 파일/requirements.txt (line 1))"
-        [ -z "${{PIP_WAITS:-}}" ] || while [ ! -e "$PIP_WAITS" ]; do sleep 0.1; done
-        [ -z "${{PIP_FAILS:-}}" ] || {{ echo "ERROR: no such version"; exit 1; }}
-        echo "Installing collected packages: one" ;;
-    *editable_wheels.py*)
-        wheels=$2
-        shift 2
-        for member; do : >"$wheels/${{member##*/}}.whl"; done ;;
-    *compile_walk.py*) echo compile >>"$CALLS" ;;
+    "-m compileall") ;;
+    "-m pip") printf 'pip %s\\n' "$*" >>"$CALLS" ;;
+    *pinned_uv.py\\ pip) ;;
+    *pinned_uv.py\\ sync)
+        printf 'uv %s\\n' "$*" >>"$CALLS"
+        [ -z "${{UV_WAITS:-}}" ] || while [ ! -e "$UV_WAITS" ]; do sleep 0.1; done
+        [ -z "${{UV_FAILS:-}}" ] || {{ echo "error: no such version"; exit 1; }} ;;
+    *compile_walk.py*) echo compile >>"$CALLS.compiled" ;;
     "-m board_cli") printf 'runs %s data %s\\n' "$*" "$BOARD_DATA" ;;
-    "-c import pip") exit 0 ;;
-    -c*fcntl*) [ -n "${{FAKE_ALL:-}}" ] || exec '{sys.executable}' $safe -c "${{LOCKS:-}}$2" "$3" ;;
-    *) [ -n "${{FAKE_ALL:-}}" ] || exec '{sys.executable}' $safe "$@" ;;
+    -c*fcntl*) exec '{sys.executable}' $safe -c "${{LOCKS:-}}$2" "$3" ;;
+    *) exec '{sys.executable}' $safe "$@" ;;
 esac
 """
 
@@ -78,11 +62,9 @@ class Checkout:
         self.root = directory / "check out"
         self.calls_path = directory / "calls"
         self._seen = 0
-        for member in MEMBERS:
-            (self.root / member).mkdir(parents=True)
-            (self.root / member / "pyproject.toml").write_text(f"# {member}")
-        shutil.copy(ROOT / "pyproject.toml", self.root)
-        (self.root / "constraints.txt").write_text("pytest==1")
+        for name in (*INPUTS, "libs/wire/pdm_build.py"):
+            (self.root / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.root / name).write_text(f"# {name}")
         shutil.copy(ROOT / "board", self.root / "board")
         self.python = directory / "fake python"
         self.python.write_text(FAKE_PYTHON)
@@ -109,12 +91,15 @@ class Checkout:
         out, error = process.communicate(timeout=60)
         return process.returncode, out, error
 
+    def last_call(self) -> list[str]:
+        return self.calls_path.read_text().splitlines()[-1].split()
+
     def calls(self) -> list[str]:
-        """Return the calls of `venv` and `pip` since this method was last called."""
+        """Return the calls of `venv` and `uv sync` since this method was last called."""
         # The file stays: a launcher that is still running may be writing to it.
         lines = self.calls_path.read_text().splitlines()[self._seen :] if self.calls_path.exists() else []
         self._seen += len(lines)
-        return [" ".join(line.split()[:1] + [word for word in line.split() if word == "--clear"]) for line in lines]
+        return [line.split()[0] for line in lines]
 
 
 @pytest.fixture
@@ -127,12 +112,14 @@ def test_an_extra_is_installed_once_when_it_is_needed(checkout: Checkout, tmp_pa
     """An extra is a set of optional dependencies: s3 for uploads in a bucket, and otel for tracing."""
     (tmp_path / "keys").mkdir()
     (tmp_path / "keys/uploads.json").write_text('{"bucket": "s3://bucket"}')
-    assert "the extra" not in checkout.run("up", OTEL_TRACES_EXPORTER="otlp", OTEL_SDK_DISABLED="true")[2]
-    assert checkout.run("up", BOARD_UPLOADS="s3://bucket", PIP_FAILS="1")[0] == 1
-    assert "the extra s3" in checkout.run("up", "--data", str(tmp_path))[2]
-    assert "django-storages" in (checkout.venv / "optional.txt").read_text()
-    assert "the extra otel" in checkout.run("up", OTEL_TRACES_EXPORTER="otlp")[2]
-    assert "venv --clear" not in checkout.calls()
+    checkout.run("up", OTEL_TRACES_EXPORTER="otlp", OTEL_SDK_DISABLED="true")
+    assert "--extra" not in checkout.calls_path.read_text()
+    assert checkout.run("up", BOARD_UPLOADS="s3://bucket", UV_FAILS="1")[0] == 1
+    checkout.run("up", "--data", str(tmp_path))
+    assert checkout.last_call()[-1] == "--extra=s3"
+    checkout.run("up", OTEL_TRACES_EXPORTER="otlp")
+    assert checkout.last_call()[-1] == "--extra=otel"
+    assert checkout.calls() == ["venv", "uv", "uv", "uv", "uv"]
     assert checkout.run("up", BOARD_UPLOADS="s3://bucket", OTEL_TRACES_EXPORTER="otlp")[0] == 0 and not checkout.calls()
 
 
@@ -176,7 +163,7 @@ def test_launcher_works_in_every_shell_despite_variables_for_other_programs(chec
         )
         assert (done.returncode, done.stdout) == (0, f"runs -m board_cli status data {checkout.root}/data\n"), done.stderr
         (checkout.root / "constraints.txt").write_text("pytest==2")  # installs again, over the files of the first time
-    assert checkout.calls() == ["venv", "pip", "pip", "pip", "pip"]
+    assert checkout.calls() == ["venv", "uv", "uv"]
 
 
 @pytest.mark.full
@@ -198,7 +185,7 @@ def test_environment_whose_python_is_gone_is_recreated(checkout: Checkout) -> No
     python.unlink()
     python.symlink_to("/usr/bin/python3.1")
     assert checkout.run("status")[0] == 0
-    assert checkout.calls() == ["venv --clear", "pip", "pip"]
+    assert checkout.calls() == ["venv", "uv"]
 
 
 def contents_of(directory: Path) -> dict[Path, bytes]:
@@ -206,32 +193,33 @@ def contents_of(directory: Path) -> dict[Path, bytes]:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("kind", ["copy", "hard links", "linked environment", "made by another tool"])
+@pytest.mark.parametrize("kind", ["copy", "hard links", "linked environment"])
 def test_a_copied_checkout_gets_a_new_environment_and_leaves_the_original_alone(checkout: Checkout, kind: str) -> None:
-    checkout.run("status", FAKE_ALL="1")
+    checkout.run("status")
     checkout.calls()
     if kind == "linked environment":
         checkout.venv.symlink_to(checkout.venv.rename(checkout.root.with_name("another disk")))
-    elif kind == "made by another tool":
-        (checkout.venv / "pyvenv.cfg").write_text("")
     original = contents_of(checkout.venv)
     copy_file = os.link if kind == "hard links" else shutil.copy2
     checkout.root = shutil.copytree(checkout.root, checkout.root.with_name("a copy"), symlinks=True, copy_function=copy_file)
+    if kind == "linked environment":
+        assert "is a link to the environment of" in checkout.run("status")[2]
+        (checkout.root / ".venv").unlink()
     for _ in range(2):
-        assert checkout.run("status", FAKE_ALL="1")[0] == 0
-    assert checkout.calls() == ["venv" if kind == "linked environment" else "venv --clear", "pip", "pip"]
+        assert checkout.run("status")[0] == 0
+    assert checkout.calls() == ["venv", "uv"]
     assert contents_of(checkout.venv) == original
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("is_inside", [True, False])
 def test_a_moved_checkout_keeps_only_an_environment_that_has_stayed(checkout: Checkout, tmp_path: Path, is_inside: bool) -> None:
-    variables = {"FAKE_ALL": "1", "BOARD_VENV": "" if is_inside else str(tmp_path / "outside")}
+    variables = {"BOARD_VENV": "" if is_inside else str(tmp_path / "outside")}
     checkout.run("status", **variables)
     checkout.calls()
     checkout.root = checkout.root.rename(tmp_path / "moved")
     assert checkout.run("status", **variables)[0] == 0
-    assert checkout.calls() == (["venv --clear", "pip", "pip"] if is_inside else ["pip", "pip"])
+    assert checkout.calls() == (["venv", "uv"] if is_inside else ["uv"])
 
 
 def test_file_system_without_locks_gives_a_warning(checkout: Checkout) -> None:
@@ -249,110 +237,30 @@ def test_the_first_use_installs_and_the_next_does_not(checkout: Checkout) -> Non
     code, out, error = checkout.run("status", "--data", "x y")
     assert (code, out) == (0, f"runs -m board_cli status --data x y data {checkout.root}/data\n")
     assert "making" in error
-    assert "Collecting one\n" in error
     assert error.endswith("board: installed\n")
-    assert checkout.calls() == ["venv", "pip", "pip"]
+    assert checkout.calls() == ["venv", "uv"]
     assert checkout.run("status") == (0, f"runs -m board_cli status data {checkout.root}/data\n", "")
     assert checkout.calls() == []
 
 
 @pytest.mark.full
-def test_installation_uses_the_pinning_installer_and_no_build_isolation(checkout: Checkout) -> None:
-    checkout.run("status")
-    first, second = [line for line in checkout.calls_path.read_text().splitlines() if line.startswith("pip ")]
-    installer = f"{checkout.root}/tools/install.py"
-    assert first.endswith(f"{installer} pdm-backend setuptools")
-    assert "--no-build-isolation" in second
-    assert installer in second
-    assert all(f"{checkout.venv}/wheels/{Path(member).name}.whl" in second for member in MEMBERS)
-    assert "--group" not in second
-
-
-@pytest.mark.full
-@pytest.mark.parametrize(
-    ("file", "old", "new", "reinstalls"),
-    [
-        ("constraints.txt", "pytest==1", "pytest==2", True),
-        ("constraints.txt", "pytest==1", "# A comment.\npytest==1  # Another one.", False),
-        ("cli/pyproject.toml", "board_command:main", "board_command:other", True),
-        ("services/read-view/pyproject.toml", '"../../libs/events"', '"../../libs/events", "numpy"', True),
-        ("services/read-view/pyproject.toml", "[tool.pdm.build]", '[tool.pdm.build]\npackage-dir = "lib"', True),
-        ("services/read-view/pyproject.toml", '/openapi",\n]', '/openapi",\n]\n[project.scripts]\nview = "view:main"', True),
-        ("services/read-view/pyproject.toml", "routes = [", 'routes = [\n    "/v1/tags/{tag}",', False),
-        ("services/read-view/pyproject.toml", "[tool.bundle]", "[tool.ruff]\nfix = true\n\n# A comment.\n[tool.bundle]", False),
-        ("services/read-view/pyproject.toml", 'description = "', 'description = "Tagged. ', False),
-    ],
-)
-def test_only_a_change_that_affects_the_installation_causes_a_reinstall(
-    checkout: Checkout, file: str, old: str, new: str, reinstalls: bool
-) -> None:
-    path = checkout.root / file
-    if path.suffix == ".toml":
-        shutil.copy(ROOT / file, path)
+@pytest.mark.parametrize("name", [*INPUTS, "services/mine/pyproject.toml", "libs/new/pyproject.toml"])
+def test_a_change_of_the_requirements_or_the_record_loop_is_installed(checkout: Checkout, name: str) -> None:
     checkout.run("status")
     checkout.calls()
-    assert old in path.read_text()
-    path.write_text(path.read_text().replace(old, new))
+    (checkout.root / name).parent.mkdir(exist_ok=True)
+    (checkout.root / name).write_text("# edited")
     assert checkout.run("status")[0] == 0
-    assert checkout.calls() == (["pip", "pip"] if reinstalls else [])
+    assert checkout.calls() == ["uv"]
+    assert "--inexact" in checkout.last_call() and "--no-install-project" not in checkout.last_call()
+    assert checkout.calls_path.with_suffix(".compiled").read_text() == "compile\n" * 2
 
 
 @pytest.mark.full
-def test_service_without_requirements_is_put_on_the_path_without_a_reinstall(checkout: Checkout) -> None:
+def test_a_record_loop_that_is_demanded_is_checked_at_each_call(checkout: Checkout) -> None:
     checkout.run("status")
-    checkout.calls()
-    listing, service = checkout.venv / "lib/python3/site-packages/board-services.pth", checkout.root / "services/word-count"
-    listing.parent.mkdir(parents=True)
-    service.mkdir()
-    shutil.copy(ROOT / "cli/service_template/pyproject.toml.tpl", service / "pyproject.toml")
-    assert checkout.run("status")[0] == 0
-    assert (checkout.calls(), listing.read_text()) == ([], f"{service}/src\n")
-
-    (service / "pyproject.toml").write_text('dependencies = ["numpy"]\n')
-    assert checkout.run("status")[0] == 0
-    assert (checkout.calls(), listing.read_text().strip()) == (["pip", "pip"], "")
-    assert "word-count.whl" in checkout.calls_path.read_text()
-
-
-@pytest.mark.full
-def test_record_loop_is_compiled_once_and_after_an_edit_without_a_reinstall(checkout: Checkout) -> None:
-    source = checkout.root / "broker/src/tinykraft/log/record_walk.py"
-    source.parent.mkdir(parents=True)
-    source.write_text("# first")
-    checkout.run("check")
-    assert checkout.calls().count("compile") == 1
-    checkout.run("broker")
-    assert checkout.calls() == []
-
-    source.write_text("# edited")
-    checkout.run("down")
-    checkout.run("up", TINYKRAFT_COMPILED="0")
-    assert checkout.calls() == []
-    checkout.run("broker")
-    assert checkout.calls() == ["compile"]
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("next_command", ["up", "test", "check"])
-def test_only_the_first_start_leaves_the_record_loop_to_the_supervisor(checkout: Checkout, next_command: str) -> None:
-    source, request = checkout.root / "broker/src/tinykraft/log/record_walk.py", checkout.venv / ".board-compile-later"
-    source.parent.mkdir(parents=True)
-    source.touch()
-    checkout.run("up")
-    assert "compile" not in checkout.calls() and request.exists()
-    checkout.run(next_command)
-    assert "compile" in checkout.calls() and not request.exists()
-
-
-@pytest.mark.full
-def test_bytecode_of_the_libraries_is_compiled_for_the_full_tier_and_not_for_a_start(checkout: Checkout) -> None:
-    compiled = checkout.calls_path.with_suffix(".bytecode")
-    checkout.run("up")
-    assert f"{checkout.venv}/lib" not in compiled.read_text()
-    assert (checkout.venv / ".board-without-bytecode").exists()
-    checkout.run("test", "--full")
-    assert f"{checkout.venv}/lib" in compiled.read_text()
-    assert not (checkout.venv / ".board-without-bytecode").exists()
+    checkout.run("status", TINYKRAFT_COMPILED="1")
+    assert checkout.calls_path.with_suffix(".compiled").read_text() == "compile\n" * 2
 
 
 def test_docs_requirements_are_installed_only_for_the_docs_command(checkout: Checkout) -> None:
@@ -360,11 +268,15 @@ def test_docs_requirements_are_installed_only_for_the_docs_command(checkout: Che
     checkout.run("test")
     assert "--group=docs" not in checkout.calls_path.read_text()
     assert checkout.run("docs", "--build")[1] == f"runs -m board_cli docs --build data {checkout.root}/data\n"
-    assert checkout.calls_path.read_text().endswith("--group=docs\n")
+    assert checkout.last_call()[-2:] == ["--no-install-project", "--group=docs"]
     checkout.calls()
+    (checkout.venv / "bin/mkdocs").touch()
     for command in ("docs", "up", "test"):
         assert checkout.run(command)[0] == 0
     assert checkout.calls() == []
+    (checkout.venv / "bin/mkdocs").unlink()  # A contributor's `uv sync` does this.
+    checkout.run("docs")
+    assert checkout.calls() == ["uv"]
 
 
 @pytest.mark.full
@@ -374,15 +286,11 @@ def test_test_requirements_are_installed_only_for_test_and_check(checkout: Check
     assert checkout.run("test", "-k", "x")[1] == f"runs -m board_cli test -k x data {checkout.root}/data\n"
     assert checkout.run("check")[0] == 0
     assert checkout.run("test")[0] == 0
-    assert checkout.calls() == ["pip"]
-    manifest = checkout.root / "pyproject.toml"
-    manifest.write_text(manifest.read_text().replace("[tool.ruff]", "[tool.ruff]\nfix = true"))
-    checkout.run("test")
-    manifest.write_text(manifest.read_text().replace("quick = [", 'quick = ["numpy",'))
+    assert checkout.calls() == ["uv"]
+    (checkout.root / "pyproject.toml").write_text("# edited")
     checkout.run("status")
-    assert checkout.calls() == []
-    checkout.run("test")
-    assert checkout.calls() == ["pip"]
+    checkout.run("check")
+    assert checkout.calls() == ["uv", "uv"]
 
 
 @pytest.mark.full
@@ -390,7 +298,7 @@ def test_test_requirements_are_installed_only_for_test_and_check(checkout: Check
 def test_only_the_quick_tier_gets_the_short_list_of_requirements(checkout: Checkout, words: str) -> None:
     checkout.run("test")
     checkout.run("test", "--quick", "-x")
-    assert checkout.calls() == ["venv", "pip", "pip"]
+    assert checkout.calls() == ["venv", "uv"]
     assert checkout.calls_path.read_text().endswith("--group=quick\n")
     checkout.run(*words.split())
     assert checkout.calls_path.read_text().endswith("--group=test\n")
@@ -399,7 +307,7 @@ def test_only_the_quick_tier_gets_the_short_list_of_requirements(checkout: Check
 @pytest.mark.full
 def test_tools_that_cannot_be_downloaded_leave_the_board_installed(checkout: Checkout) -> None:
     checkout.run("up")
-    assert checkout.run("test", PIP_FAILS="1")[0] == 1
+    assert checkout.run("test", UV_FAILS="1")[0] == 1
     checkout.calls()
     assert checkout.run("down")[0] == 0
     assert checkout.calls() == []
@@ -408,7 +316,7 @@ def test_tools_that_cannot_be_downloaded_leave_the_board_installed(checkout: Che
 @pytest.mark.full
 @pytest.mark.parametrize(("version", "is_too_new"), [("3.15.1", False), ("3.16.0a1", True)])
 def test_failed_installation_says_if_python_is_newer_than_the_pins(checkout: Checkout, version: str, is_too_new: bool) -> None:
-    code, _, error = checkout.run("up", PIP_FAILS="1", FAKE_VERSION=version)
+    code, _, error = checkout.run("up", UV_FAILS="1", FAKE_VERSION=version)
     assert code == 1
     assert ("Python 3.16 is newer than the pinned packages" in error) == is_too_new
     assert ("PYTHON=python3.15 ./board" in error) == is_too_new
@@ -417,9 +325,9 @@ def test_failed_installation_says_if_python_is_newer_than_the_pins(checkout: Che
 
 @pytest.mark.full
 def test_failed_installation_is_reported_and_retried_at_the_next_call(checkout: Checkout) -> None:
-    code, out, error = checkout.run("status", PIP_FAILS="1")
+    code, out, error = checkout.run("status", UV_FAILS="1")
     assert (code, out) == (1, "")
-    assert "ERROR: no such version" in error
+    assert "error: no such version" in error
     assert "the installation failed" in error
     checkout.calls()
     code, out, _ = checkout.run("status")
@@ -428,21 +336,21 @@ def test_failed_installation_is_reported_and_retried_at_the_next_call(checkout: 
 
 @pytest.mark.full
 def test_killed_installation_is_restarted_from_scratch(checkout: Checkout, tmp_path: Path) -> None:
-    process = checkout.start("status", PIP_WAITS=str(tmp_path / "never"))
-    wait_until(lambda: (checkout.venv / ".board-installing").exists() and "pip" in checkout.calls(), "pip at work")
+    process = checkout.start("status", UV_WAITS=str(tmp_path / "never"))
+    wait_until(lambda: (checkout.venv / ".board-installing").exists() and "uv" in checkout.calls(), "uv at work")
     os.killpg(process.pid, signal.SIGKILL)
     process.communicate()
     code, out, error = checkout.run("status")
     assert (code, out[:4]) == (0, "runs")
     assert "making" in error
-    assert checkout.calls() == ["venv --clear", "pip", "pip"]
+    assert checkout.calls() == ["venv", "uv"]
     assert not (checkout.venv / ".board-installing").exists()
 
 
 @pytest.mark.full
 def test_second_launcher_waits_while_the_first_installs(checkout: Checkout, tmp_path: Path) -> None:
     go_on = tmp_path / "go on"
-    first = checkout.start("status", PIP_WAITS=str(go_on))
+    first = checkout.start("status", UV_WAITS=str(go_on))
     wait_until((checkout.venv / ".board-installing").exists, "the first at work")
     second = checkout.start("status")
     assert second.stderr is not None
@@ -451,15 +359,15 @@ def test_second_launcher_waits_while_the_first_installs(checkout: Checkout, tmp_
     for process in (first, second):
         out, _ = process.communicate(timeout=60)
         assert (process.returncode, out[:4]) == (0, "runs")
-    assert checkout.calls() == ["venv", "pip", "pip"]
+    assert checkout.calls() == ["venv", "uv"]
 
 
 @pytest.mark.full
-def test_launcher_waits_for_the_pip_of_a_killed_launcher(checkout: Checkout, tmp_path: Path) -> None:
-    """Only the shell is killed; its pip still writes into the environment."""
+def test_launcher_waits_for_the_uv_of_a_killed_launcher(checkout: Checkout, tmp_path: Path) -> None:
+    """Only the shell is killed; its uv still writes into the environment."""
     go_on = tmp_path / "go on"
-    first = checkout.start("status", PIP_WAITS=str(go_on))
-    wait_until(lambda: "pip" in checkout.calls(), "pip at work")
+    first = checkout.start("status", UV_WAITS=str(go_on))
+    wait_until(lambda: "uv" in checkout.calls(), "uv at work")
     first.kill()
     first.wait()
     second = checkout.start("status")
@@ -507,53 +415,42 @@ def test_unwritable_environment_path_is_reported(checkout: Checkout) -> None:
     assert "/proc/nowhere cannot be written to; name another place: BOARD_VENV=" in error
 
 
-def test_read_only_checkout_uses_the_cache_directory() -> None:
-    nobody = 65534
-    # Root can write everywhere, and nobody else can look into pytest's directories or a private TMPDIR, as on macOS.
-    with tempfile.TemporaryDirectory(dir="/tmp" if os.geteuid() == 0 else None) as directory:
-        Path(directory).chmod(0o777)
-        checkout = Checkout(Path(directory))
-        for path in [checkout.root, *checkout.root.rglob("*")]:
-            path.chmod(0o555)
-        process = subprocess.run(
-            [str(checkout.root / "board"), "status"],
-            env=checkout.environment(XDG_CACHE_HOME=f"{directory}/cache", FAKE_ALL="1"),
-            user=nobody if os.geteuid() == 0 else None,
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
-        )
-        checkout.root.chmod(0o755)
-        assert process.returncode == 0, process.stderr
-        assert f"data {directory}/cache/board/" in process.stdout
-        assert not checkout.venv.exists()
-        for path in checkout.root.rglob("*"):
-            path.chmod(0o755)
+@pytest.mark.full
+def test_members_of_an_earlier_launcher_and_packages_copied_in_part_are_removed(checkout: Checkout) -> None:
+    checkout.run("status")
+    packages = checkout.venv / "lib/python3.11/site-packages"
+    for name, wheel in (("board_cli", "board_cli-1.4.0-0.editable-py3-none-any.whl"), ("mine", "mine-1-py3-none-any.whl")):
+        (packages / f"{name}-1.dist-info").mkdir(parents=True)
+        (packages / f"{name}-1.dist-info/INSTALLER").touch()
+        (packages / f"{name}-1.dist-info/direct_url.json").write_text(f'{{"url": "file:///wheels/{wheel}"}}')
+    (packages / "half-1.dist-info").mkdir()
+    assert checkout.run("check")[0] == 0
+    assert "pip -m pip uninstall --quiet --yes board_cli\n" in checkout.calls_path.read_text()
+    assert not (packages / "half-1.dist-info").exists() and (packages / "mine-1.dist-info").exists()
 
 
 @pytest.mark.full
-def test_distribution_that_left_the_checkout_is_uninstalled(checkout: Checkout) -> None:
-    """Otherwise pytest would still load its plugin, and every session would fail because the plugin's files are gone."""
-    checkout.run("status")
-    # The name of each installed distribution, where it was installed from, and whether it is editable.
-    for name, place, editable in (
-        ("board-broker", checkout.root / "broker", "true"),
-        ("board-moved", checkout.root.parent / "where it was", "true"),
-        ("tinykraft", checkout.root / "broker", "true"),
-        ("somebodys", checkout.root.parent, "true"),
-        ("requests", checkout.root.parent / "requests.whl", "false"),
-        ("board-built", checkout.venv / "wheels" / "board_built-0.1.0-0.editable-py3-none-any.whl", "false"),
-    ):
-        directory = checkout.venv / "lib/python3.11/site-packages" / f"{name.replace('-', '_')}-0.1.0.dist-info"
-        directory.mkdir(parents=True)
-        (directory / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {name}\nVersion: 0.1.0\n")
-        (directory / "direct_url.json").write_text(f'{{"dir_info": {{"editable": {editable}}}, "url": "{place.as_uri()}"}}')
-    (checkout.root / "broker" / "pyproject.toml").write_text('[project]\nname = "tinykraft"\n')
-    checkout.calls_path.unlink()
-    assert checkout.run("status")[0] == 0
-    uninstalled = [line.split()[5:] for line in checkout.calls_path.read_text().splitlines() if " uninstall " in line]
-    assert [sorted(names) for names in uninstalled] == [["board-broker", "board-built", "board-moved"]]
+def test_only_a_new_minor_version_of_python_needs_a_new_environment(checkout: Checkout) -> None:
+    """uv replaces an environment whose pyvenv.cfg names another version than its Python has."""
+    checkout.run("status", FAKE_VERSION="3.12.1")
+    (checkout.venv / "pyvenv.cfg").write_text("home = /usr/bin\nversion = 3.12.1\n")
+    checkout.calls()
+    checkout.run("check", FAKE_VERSION="3.12.2")
+    assert checkout.calls() == ["uv"]
+    assert (checkout.venv / "pyvenv.cfg").read_text() == "home = /usr/bin\nversion = 3.12.2\n"
+    checkout.run("status", FAKE_VERSION="3.13.0")
+    assert checkout.calls() == ["venv", "uv"]
+
+
+@pytest.mark.full
+def test_a_board_can_be_stopped_although_an_update_cannot_be_installed(checkout: Checkout) -> None:
+    assert checkout.run("down", UV_FAILS="1")[0] == 1
+    checkout.run("up")
+    checkout.calls()
+    (checkout.root / "services/web/pyproject.toml").write_text("[[[")
+    assert checkout.run("up", UV_FAILS="1")[0] == 1
+    assert checkout.run("down", UV_FAILS="1")[1].startswith("runs -m board_cli down")
+    assert "venv" not in checkout.calls()
 
 
 @pytest.mark.full
@@ -580,19 +477,12 @@ def test_help_installs_nothing(words: str, tmp_path: Path) -> None:
     assert done.returncode == (0 if words else 2)
 
 
-@pytest.mark.parametrize(
-    ("file", "text"),
-    [("pyvenv.cfg", "uv = 0.9.0\n"), ("lib/python3.11/site-packages/tinykraft_board-1.0.0.dist-info/INSTALLER", "uv")],
-    ids=["made by uv", "taken over by uv"],
-)
-def test_an_environment_of_uv_is_left_alone(tmp_path: Path, file: str, text: str) -> None:
-    checkout = Checkout(tmp_path)
-    mark = checkout.venv / file
-    mark.parent.mkdir(parents=True)
-    mark.write_text(text)
+def test_an_environment_that_another_tool_has_made_is_kept(checkout: Checkout) -> None:
+    (checkout.venv / "bin").mkdir(parents=True)
+    shutil.copy(checkout.python, checkout.venv / "bin/python")
+    (checkout.venv / "pyvenv.cfg").write_text("uv = 0.9.0\n")
     assert checkout.run("status")[0] == 0
-    assert (checkout.root / ".venv-board/.board-installed").exists()
-    assert [path for path in checkout.venv.rglob("*") if path.is_file()] == [mark]
+    assert checkout.calls() == ["uv"]
 
 
 def test_the_environment_is_on_disk_before_it_counts_as_installed(checkout: Checkout, tmp_path: Path) -> None:
@@ -600,4 +490,4 @@ def test_the_environment_is_on_disk_before_it_counts_as_installed(checkout: Chec
     (tmp_path / "sync").chmod(0o755)
     assert checkout.run("up", PATH=f"{tmp_path}:{os.environ['PATH']}")[0] == 0
     names = (tmp_path / "calls.synced").read_text().split()
-    assert "wheels" in names and ".board-installed" not in names
+    assert ".board-installing" in names

@@ -77,7 +77,10 @@ def name_in(requirement: str) -> str:
 
 def add(bundle: Bundle, project: Path, extras: list[str]) -> None:
     """Add the project's requirements and members to the bundle, recursively."""
-    manifest = tomllib.loads((project / "pyproject.toml").read_text("utf-8"))
+    try:
+        manifest = tomllib.loads((project / "pyproject.toml").read_text("utf-8"))
+    except ValueError as error:
+        raise SystemExit(f"{project / 'pyproject.toml'} cannot be read as TOML: {error}") from None
     bundle.names.add(name_in(manifest["project"]["name"]))
     tool = manifest.get("tool", {})
     if "board" in tool:

@@ -98,7 +98,7 @@ def test_installed_member_takes_precedence_over_its_bundled_copy_and_uninstalls_
 
 
 def test_users_service_with_a_link_to_the_roots_setup_py_still_builds(tmp_path: Path) -> None:
-    """Such a service uses setuptools. `build` makes its wheel from a source distribution, and `./board` an editable one."""
+    """Such a service uses setuptools. `build` makes its wheel from a source distribution, and pip an editable one."""
     checkout = copy_sources(tmp_path)
     service = checkout / "services/mine"
     (service / "src/mine").mkdir(parents=True)
@@ -106,7 +106,7 @@ def test_users_service_with_a_link_to_the_roots_setup_py_still_builds(tmp_path: 
         (service / name).write_text(text)
     (service / "setup.py").symlink_to("../../setup.py")
     must(checkout, sys.executable, "-m", "build", "--no-isolation", "--outdir", tmp_path, service)
-    must(checkout, sys.executable, ROOT / "tools/editable_wheels.py", tmp_path, service)
+    must(service, sys.executable, "-c", f"import setuptools.build_meta as backend; backend.build_editable({str(tmp_path)!r})")
     with ZipFile(tmp_path / "mine-1-py3-none-any.whl") as wheel:
         bundled = {"mine_bundle/tinykraft_wire/__init__.py", "mine_bundle/board_services/mine/service.toml"}
         assert {"mine/settings.py", *bundled} <= set(wheel.namelist())

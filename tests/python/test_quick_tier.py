@@ -40,7 +40,7 @@ def test_the_quick_tier_passes_on_the_newest_python(newest_python, checkout):
 @needs_linux
 @pytest.mark.timeout(1800)
 def test_the_quick_tier_passes_with_macos_imitated(checkout, tmp_path_factory):
-    must(checkout, "./board", "help", "pictures")  # This installs what the tests need, which pip must do for Linux.
+    must(checkout, "./board", "help", "pictures")  # This installs what the tests need, which uv must do for Linux.
     imitate_in(checkout / ".venv")
     (temporary := checkout.parent / "tmp").symlink_to(tmp_path_factory.mktemp("private"))  # On macOS, /tmp and /var are links.
     run_quick_tier(checkout, TMPDIR=str(temporary))

@@ -69,8 +69,9 @@ def test_the_first_change_with_uv(checkout: Path, uv: Path) -> None:
 
 def test_uv_and_the_launcher_take_turns_and_follow_the_checkout(checkout: Path, uv: Path) -> None:
     must(checkout, "./board", "broker", "--version")
-    must(checkout, uv, "run", "board", "--help")  # This adds the root to the launcher's environment,
-    must(checkout, uv, "sync")  # and this removes the members, which have programs of the same names.
+    assert off_their_pins(checkout) == set()
+    must(checkout, uv, "run", "board", "--help")
+    must(checkout, uv, "sync")
     must(checkout, ".venv/bin/board", "--help")
 
     must(checkout, "./board", "new-service", "word-count")

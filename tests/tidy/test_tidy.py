@@ -207,7 +207,7 @@ def test_io_checks_detect_a_violation() -> None:
 
 def committed_files() -> Iterator[Path]:
     """The files outside the directories that tools and boards make."""
-    made = {".git", ".venv", ".venv-board", "uv.lock", "build", "data", "dist"}
+    made = {".git", ".venv", "uv.lock", "build", "data", "dist"}
     for directory, directories, names in os.walk(ROOT):
         directories[:] = [name for name in directories if name not in made and not name.endswith(("cache", "cache__"))]
         yield from (path for name in names if name not in made and (path := Path(directory, name)).is_file())

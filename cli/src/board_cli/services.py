@@ -1,6 +1,6 @@
 """The list of services: every directory of services/ whose pyproject.toml has a table `[tool.board]`.
 
-The launcher, the tests, the checks and docker-compose.yml all use it, so that a new service only needs a new directory.
+`./board up`, the tests, the checks and docker-compose.yml all use it, so that a new service only needs a new directory.
 Without a checkout, the services are those that are installed. Imports only the standard library: `./board --help` needs it.
 The import succeeds despite an invalid manifest, so that `./board down` still works. `board_cli.manifests` reports the mistake.
 """

@@ -9,7 +9,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.running.clients import queues
 from board_cli.running.processes.forks import Forks
-from board_cli.running.startup import bytecode, feature_levels, quorum_addresses, stores, valkey_choice, valkey_repair
+from board_cli.running.startup import feature_levels, quorum_addresses, stores, valkey_choice, valkey_repair
 from board_cli.running.startup.preconditions import CLUSTER_FILE, check_ports
 from board_cli.running.startup.steps import Check, Say, run_in_fork
 from board_cli.services import SERVICES
@@ -47,9 +47,6 @@ class Starter:
         check_ports(self._layout)
         valkey = valkey_choice.choose(self._layout.data, self._say)  # Without a usable server, nothing is started or changed.
         valkey_repair.repair(self._layout.data / "valkey", valkey.path)
-        if self._layout.low_memory and bytecode.MISSING.exists():
-            self._say("compiling bytecode (once), which saves memory")
-            run_in_fork(bytecode.compile_libraries, self._monitor.during("compiling bytecode"), self._say)
         has_earlier_log = (self._layout.data / CLUSTER_FILE).exists() and not self._layout.paths.republish_marker.exists()
         self._prepare_data_directory()
         self._prepare_children()

@@ -28,7 +28,6 @@ from board_cli.drills import drill_lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.running.processes.forks import Forks
-from board_cli.running.startup.loop_compiler import LoopCompiler
 from board_cli.running.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_privacy
 from board_cli.running.startup.steps import Say
 from board_cli.supervisor import process_api
@@ -112,7 +111,6 @@ class Supervisor:
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
                 contextlib.closing(backups),
                 contextlib.closing(DrillBrokerRemover(self.layout, self.say)) as remover,
-                contextlib.closing(LoopCompiler()) as compiler,
                 _signal_wakeup() as wakeup,
             ):
                 control.interrupt_by(wakeup)
@@ -120,8 +118,6 @@ class Supervisor:
                 self.state.phase = "ready"
                 self._children.save_state()
                 on_ready()
-                if not self.layout.low_memory:  # A small server has no room for a compiler beside the board.
-                    compiler.start_if_requested()
                 while True:
                     actions.tick()
                     self._monitor.tick()
@@ -129,7 +125,6 @@ class Supervisor:
                     remover.tick(self._children.membership)
                     purges.tick()
                     backups.tick()
-                    compiler.tick()
                     self._security.tick()  # Renews TLS certificates.
                     control.serve(IDLE_SECONDS if self._monitor.is_idle() else POLL_SECONDS * 2)
         except Stopped:
@@ -157,7 +152,7 @@ class Supervisor:
         self.say(text)
 
     def _while_forking(self) -> None:
-        """The check while a fork server is awaited. Its imports take long at the first start, which has no bytecode yet."""
+        """The check while a fork server is awaited. Its imports take long at the first start, when our code has no bytecode."""
         if self.state.phase == "starting":
             self._during_imports()
         else:
