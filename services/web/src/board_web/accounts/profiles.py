@@ -9,7 +9,7 @@ from servicekit.outbox.publishing import publish
 
 from board_web.accounts import events, selectors, standing
 from board_web.accounts.models import Profile, User
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 
 
 def change(user: User, *, about: str, picture: bytes | None) -> None:
@@ -26,7 +26,7 @@ def change(user: User, *, about: str, picture: bytes | None) -> None:
         user.save(update_fields=["version"])
         publish(events.updated(user))
     selectors.forget_names()  # The cache of names also holds the picture's hash.
-    own_changes.announce()
+    cache_invalidation.announce()
 
 
 def clear(user: User, *, by: User | None, reason: str = "") -> None:

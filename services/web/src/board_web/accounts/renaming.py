@@ -10,7 +10,7 @@ from board_web.accounts import events, former_names, past_names, selectors, serv
 from board_web.accounts.models import User
 from board_web.accounts.name_keys import fold, plain, skeleton
 from board_web.accounts.names import parse_name
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 
 INTERVAL = timedelta(days=30)  # The texts of the pages repeat this.
 
@@ -32,7 +32,7 @@ def change_own(user: User, name: str) -> None:
             raise FieldForbidden("name", f"it can be changed again at {format_time(allowed_at)}", "name_too_soon")
         _rename(user, name, by=None)
     selectors.forget_names()
-    own_changes.announce()
+    cache_invalidation.announce()
 
 
 def change_as_staff(user: User, name: str, *, by: User, reason: str = "") -> None:
@@ -45,7 +45,7 @@ def change_as_staff(user: User, name: str, *, by: User, reason: str = "") -> Non
         _rename(user, name, by=by)
         decision.save(force_insert=True)
     selectors.forget_names()
-    own_changes.announce()
+    cache_invalidation.announce()
 
 
 def dismiss_notice(user: User, shown_name: str) -> None:

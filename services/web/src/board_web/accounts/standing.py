@@ -20,7 +20,7 @@ from board_web.accounts import events, selectors
 from board_web.accounts.models import FirstStaff, Invitation, SecondFactor, User
 from board_web.accounts.revoking import revoke_tokens
 from board_web.accounts.signals import applied, approved
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 
 __all__ = [
     "REASON_MAX",
@@ -143,4 +143,4 @@ def record(user: User, decision: Decision) -> None:
     decision.save(force_insert=True)
     publish(events.updated(user, staff_id=decision.staff_id))
     selectors.forget_names()
-    own_changes.announce()
+    cache_invalidation.announce()

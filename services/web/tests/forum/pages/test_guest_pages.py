@@ -11,7 +11,7 @@ import pytest
 from board_services import BoardServices
 from board_web.accounts import profiles, renaming
 from board_web.accounts.models import User
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 from board_web.gateway.caching import store
 from board_web.gateway.caching.feed_follower import follower
 from servicekit.outbox.changes import changes
@@ -79,5 +79,5 @@ def test_a_name_that_another_replica_has_changed_shows_at_once(
     services.article(writer_id=join("minji").id)
     assert "minji" in guest.get("/b/free").text
     User.objects.update(name="minsu")
-    own_changes.announce()
+    cache_invalidation.announce()
     assert "minsu" in guest.get("/b/free").text

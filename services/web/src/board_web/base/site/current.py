@@ -12,7 +12,7 @@ from django.db.models import Value
 from django.db.models.functions import Concat
 from servicekit.runtime.outages import log_failure
 
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 from board_web.base.site import set_up_note, zone
 from board_web.base.site.models import ONLY_ID, Site, Step
 
@@ -48,7 +48,7 @@ class Current:
         Site.objects.update_or_create(id=ONLY_ID, defaults=fields)
         self.load()
         zone.announce()
-        own_changes.announce()
+        cache_invalidation.announce()
 
     def mark_saved(self, step: Step) -> None:
         """Record that staff have saved this step of the set-up checklist. `saved_steps` is a space-separated list."""

@@ -8,7 +8,7 @@ from servicekit.upkeep.erasing.waiting import NotErased
 
 from board_web.accounts import events, selectors, standing
 from board_web.accounts.models import Departure, User
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 from board_web.club.importing import holds
 from board_web.club.importing.authors import Identity
 from board_web.club.importing.models import Author, ErasedAuthor
@@ -32,7 +32,7 @@ def author_erase(author: Author, *, by: User, reason: str) -> None:
         publish(events.deleted(author.pk, author.user.version + 1))
         User._base_manager.filter(id=author.pk).delete()  # This cascades to the name and to the files' rows.
     selectors.forget_names()
-    own_changes.announce()
+    cache_invalidation.announce()
 
 
 def erase_unused(began: datetime) -> None:

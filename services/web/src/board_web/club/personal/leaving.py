@@ -8,7 +8,7 @@ from servicekit.rest.problems import FieldForbidden, Unavailable
 
 from board_web.accounts import events, limits, selectors, standing
 from board_web.accounts.models import Departure, FirstStaff, User
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 from board_web.club.importing import claims
 from board_web.forum.moderation import reports
 from board_web.shared.clients.http import Refused
@@ -49,4 +49,4 @@ def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
         reports.close_without_copy(user)
         User.objects.filter(id=user_id).delete()  # This cascades to the rows that refer to the user.
     selectors.forget_names()  # Clears the cache of names.
-    own_changes.announce()
+    cache_invalidation.announce()

@@ -18,7 +18,7 @@ from servicekit.runtime import change_feed
 from servicekit.serving.asgi import Scope, environ_of
 
 from board_web.accounts.selectors import forget_names
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 from board_web.forum.counting.reading import readers
 from board_web.gateway.caching.feed_follower import follower
 from board_web.gateway.caching.responses import ON_HIT
@@ -56,7 +56,7 @@ def share_with_guests(request: HttpRequest, response: ResponseT, *groups: str, v
         return response
     if view_of is not None:
         response[ON_HIT] = str(view_of)  # `server.layers` makes `count_view` the cache's callback.
-    return cacheable(response, *groups, own_changes.GROUP, is_personal=False)
+    return cacheable(response, *groups, cache_invalidation.GROUP, is_personal=False)
 
 
 def cached_for_guests(view: View) -> View:
@@ -84,4 +84,4 @@ def count_view(scope: Scope, article_id: bytes) -> None:
 
 def follow_names() -> None:
     """Clear this process's cache of names when another process changes a person, so that no new entry has the old name."""
-    follower.watch(own_changes.GROUP, forget_names)
+    follower.watch(cache_invalidation.GROUP, forget_names)

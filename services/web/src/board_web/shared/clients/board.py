@@ -23,7 +23,7 @@ from servicekit.rest import service_key
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 
 from board_web.accounts.models import User
-from board_web.base import own_changes
+from board_web.base import cache_invalidation
 from board_web.shared.clients import comment_cache, like_cache, reader
 from board_web.shared.clients.http import Refused, ask
 from board_web.shared.clients.schemas import (
@@ -468,7 +468,7 @@ def board_create(user: User, fields: Json) -> None:
     ask("POST", f"{settings.ARTICLE_URL}/v1/boards", user=user, body=fields)
     lease.expire()  # Drops this process's cached copy of who may read which board.
     boards.reload()
-    own_changes.announce()
+    cache_invalidation.announce()
 
 
 def board_change(user: User, board_id: str, fields: Json) -> None:
@@ -476,7 +476,7 @@ def board_change(user: User, board_id: str, fields: Json) -> None:
     ask("PATCH", f"{settings.ARTICLE_URL}/v1/boards/{board_id}", user=user, body=fields)
     lease.expire()
     boards.reload()
-    own_changes.announce()
+    cache_invalidation.announce()
 
 
 def site_reading() -> Json:
