@@ -30,6 +30,7 @@ UV_VARIABLES = {
     "keyring-provider": ["UV_KEYRING_PROVIDER"],
     "timeout": ["UV_HTTP_TIMEOUT"],
     "default-timeout": ["UV_HTTP_TIMEOUT"],
+    "cache-dir": [],  # `uv_cache` reads it.
     "no-cache-dir": ["UV_NO_CACHE"],
 }
 LIST_SEPARATORS = {"extra-index-url": " ", "find-links": ",", "trusted-host": " "}
@@ -108,6 +109,15 @@ def pip_environment(settings: dict[str, str]) -> dict[str, str]:
     return os.environ | {"PIP_INDEX_URL": mirror, "PIP_EXTRA_INDEX_URL": " ".join(extra), "PIP_TRUSTED_HOST": " ".join(trusted)}
 
 
+def uv_cache(settings: dict[str, str]) -> dict[str, str]:
+    """Return the variable that puts uv's cache beside pip's. Unlike pip, uv would fail if it cannot write there."""
+    default = os.environ.get("XDG_CACHE_HOME") or "~/.cache"
+    directory = os.environ.get("UV_CACHE_DIR") or os.path.expanduser(Path(settings.get("cache-dir", default), "uv"))
+    with suppress(OSError):
+        os.makedirs(directory, exist_ok=True)
+    return {"UV_CACHE_DIR": os.path.abspath(directory)} if os.access(directory, os.W_OK) else {"UV_NO_CACHE": "1"}
+
+
 def uv_environment(settings: dict[str, str]) -> dict[str, str]:
     """Return the variables with which uv follows these settings of pip, where it has none of its own."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("UV_")}
@@ -154,7 +164,7 @@ def main(arguments: list[str]) -> None:
     if has_no_index(settings):  # uv has no variable for this.
         arguments = [*arguments, "--no-index"]
     uv = fetch_uv(settings)
-    os.execve(uv, [uv, *arguments], uv_environment(settings))
+    os.execve(uv, [uv, *arguments], uv_environment(settings) | uv_cache(settings))
 
 
 if __name__ == "__main__":

@@ -75,3 +75,10 @@ def test_a_mirror_for_uv_serves_pip_too_unless_pip_has_its_own(
 def test_pip_also_asks_the_further_indexes_of_uv(uv_toml: Path) -> None:
     uv_toml.write_text(f'[[index]]\nurl = "{MIRROR}"\n[[index]]\nurl = "http://127.0.0.2"\nexplicit = true')
     assert pinned_uv.pip_environment({})["PIP_EXTRA_INDEX_URL"] == MIRROR
+
+
+def test_uv_does_without_a_cache_that_cannot_be_made(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("XDG_CACHE_HOME", raising=False)
+    monkeypatch.setenv("HOME", os.devnull)
+    assert pinned_uv.uv_cache({}) == {"UV_NO_CACHE": "1"}
+    assert pinned_uv.uv_cache({"cache-dir": str(tmp_path)}) == {"UV_CACHE_DIR": str(tmp_path / "uv")}
