@@ -36,12 +36,17 @@ class Decoded:
 def decode(data: bytes, candidates: Sequence[str], default: str = "utf-8") -> Decoded:
     """Decode with the codec that fits best. `default` is for bytes that none fits, and for ASCII, which fits nearly all."""
     import chardet  # noqa: PLC0415 - it is large, and the pages rarely need it
+    from chardet.registry import lookup_encoding  # noqa: PLC0415
 
-    codec = chardet.detect(
+    detected = chardet.detect(
         data,
         include_encodings=[*candidates, *_SELF_EVIDENT],
         max_bytes=len(data) + 1,
         no_match_encoding=None,
         compat_names=False,
     )["encoding"]
-    return Decoded.of(data, default if codec is None or codec == "ascii" else codec)
+    if detected is None or detected == "ascii":
+        return Decoded.of(data, default)
+    # chardet has one name for related codecs, such as CP950 and Big5-HKSCS.
+    codec = next((name for name in candidates if lookup_encoding(name) == detected), detected)
+    return Decoded.of(data, codec)

@@ -25,7 +25,8 @@ LABELS = {
     "ks_c_5601-1987": "cp949",
     "x-windows-949": "cp949",
     "GB2312": "gbk",
-    "Big5": "big5hkscs",
+    "Big5": "cp950",
+    "Big5-HKSCS": "big5hkscs",
 }
 KOREAN = "이번 주 토요일 아침에 역 앞에서 만납니다."
 
@@ -75,8 +76,15 @@ def test_no_break_spaces_are_no_evidence(text):
 
 
 @pytest.mark.parametrize(("text", "label"), [("치킨", "euc-kr"), ("홍창호", "ks_c_5601-1987"), ("联通", "gbk")])
-def test_encoded_word_is_believed_even_if_its_bytes_resemble_unicode(text, label):
+def test_label_of_a_name_is_believed_even_if_its_bytes_resemble_unicode(text, label):
     assert parse(b"text", headers=b"Subject: " + encoded_word(text.encode(label), label)).subject == text
+    disposition = f"Content-Disposition: attachment; filename*={label}''{quote(text, encoding=label)}.pdf"
+    assert parse(b"text", headers=disposition.encode(), kind="application/pdf").files == [(f"{text}.pdf", b"text")]
+
+
+@pytest.mark.parametrize(("label", "codec"), [("unicode", "utf-16-le"), ("unicode", "utf-16"), ("unicodeFFFE", "utf-16-be")])
+def test_outlooks_labels_for_utf_16_are_known(label, codec):
+    assert parse(KOREAN.encode(codec), label).text == KOREAN
 
 
 @pytest.mark.parametrize(
@@ -87,7 +95,8 @@ def test_encoded_word_is_believed_even_if_its_bytes_resemble_unicode(text, label
         (b"\x1b(I12\x1b(B", "ISO-2022-JP", "ｱｲ"),
         (b"\xad\xa1\xb6\xb6", "EUC-JP", "①橋"),
         (b"\x87\x40\xfb\xfc", "x-sjis", "①髙"),
-        ("嘅".encode("big5hkscs"), "big5", "嘅"),
+        ("嘅".encode("big5hkscs"), "big5-hkscs", "嘅"),
+        *(("你好€碁恒‧".encode("cp950"), label, "你好€碁恒‧") for label in ("big5", "cp950")),
         (b"5 \x80 Gru\xdf", "iso-8859-1", "5 € Gruß"),
     ],
 )

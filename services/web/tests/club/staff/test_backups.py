@@ -1,4 +1,4 @@
-"""Tests of which backup the staff area offers. tests/personal/test_second_factor.py covers who may download it."""
+"""Tests of which backup the staff area offers. `personal/test_second_factor.py` covers who may download it."""
 
 import os
 import time

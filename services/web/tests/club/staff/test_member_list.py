@@ -66,6 +66,12 @@ def test_korean_lists() -> None:
         assert people_of(content) == [MINJI, JUN], content
 
 
+def test_a_bad_byte_does_not_garble_a_list_with_a_byte_order_mark() -> None:
+    content = KOREAN.encode("utf-8-sig") + b"Jos\xe9,jose@example.org\n"
+    assert people_of(content)[:2] == [MINJI, JUN]
+    assert list_preview.build(content, "list.csv", {}).groups[0].warning
+
+
 def test_western_lists() -> None:
     for name in ("José Müller", "Conceição Ángel", "Seán O’Brien"):  # The second is valid CP949 too.
         for header, cells in (("Full Name", name), ("First name;SURNAME", name.replace(" ", ";")), ("Wer", name)):

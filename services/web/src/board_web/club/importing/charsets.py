@@ -13,17 +13,26 @@ DEFAULT_LABELS = (WESTERN, "utf-8")  # Many mail programs put these on any text.
 # The charsets that are common in mail. chardet also knows those of DOS and of mainframes, which would only add wrong guesses.
 _GUESSED_CHARSETS = (
     *("cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp874"),
-    *("iso8859-2", "iso8859-7", "koi8-u", "cp932", "euc-jp", "cp949", "gb18030", "big5"),
+    *("iso8859-2", "iso8859-7", "koi8-u", "cp932", "euc_jis_2004", "cp949", "gb18030", "cp950"),
 )
 # What mail programs really send under these names. They write ASCII when they know no better.
 _MEANT_CODECS = {
     "ascii": None,
+    "big5hkscs": "cp950",
     "euc_kr": "cp949",
     "iso8859-1": WESTERN,
     "iso8859-9": "cp1254",
     "iso2022_jp_2": "iso2022_jp_ext",
     "shift_jis_2004": "cp932",
     "tis-620": "cp874",
+}
+# The labels that chardet does not know, or does not tell apart from Big5.
+_OTHER_LABELS = {
+    "big5-hkscs": "big5hkscs",
+    "big5hkscs": "big5hkscs",
+    "ucs-2": "utf-16-le",
+    "unicode": "utf-16-le",
+    "unicodefffe": "utf-16-be",
 }
 _ENCODED_WORD = r"=\?[\w*:.-]+\?[BbQq]\?[^?]*\?="  # RFC 2047: =?charset?encoding?text?=
 _ENCODED_WORDS = re.compile(rf"{_ENCODED_WORD}(?:\s*{_ENCODED_WORD})*")  # Neighbours may share the bytes of one character.
@@ -33,7 +42,7 @@ def codec_of(label: str | None) -> str | None:
     """Return the name of Python's codec for a charset's label, or None if the label says nothing usable."""
     name = (label or "").partition("*")[0].strip("'\" ").lower()  # RFC 2231 appends a language, as in utf-8*en.
     codec = lookup_encoding(name) or lookup_encoding(name.removeprefix("x-"))
-    return None if codec is None else _MEANT_CODECS.get(codec, codec)
+    return _OTHER_LABELS.get(name) or (None if codec is None else _MEANT_CODECS.get(codec, codec))
 
 
 class Decoder:
@@ -70,11 +79,12 @@ class Decoder:
 
     def _encoded_words(self, found: re.Match[str]) -> str:
         try:
-            return "".join(self._encoded_word(data, label) for data, label in header.decode_header(found[0]))
+            return "".join(self.short_text(data, label) for data, label in header.decode_header(found[0]))
         except (errors.HeaderParseError, TypeError, AttributeError):
             return found[0]  # Damaged words stay as they are.
 
-    def _encoded_word(self, data: bytes, label: str | None) -> str:
+    def short_text(self, data: bytes, label: str | None) -> str:
+        """Decode an encoded word or a file's name, by its label alone unless that is one of the defaults."""
         codec = codec_of(label)
         if codec is None or codec in DEFAULT_LABELS:
             return self.text(data, label)

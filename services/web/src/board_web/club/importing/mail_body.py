@@ -101,7 +101,7 @@ class _Reader:
         name = part.get_param("filename", header="Content-Disposition") or part.get_param("name")
         if isinstance(name, tuple):  # RFC 2231: a label, a language, and the bytes as Latin-1.
             label, _language, value = name
-            return self._decoder.text(value.encode("latin-1", "surrogateescape"), label).strip()
+            return self._decoder.short_text(value.encode("latin-1", "surrogateescape"), label).strip()
         if not name and part.get_content_type() == "text/calendar":
             return "calendar.ics"
         return self._decoder.header(part.get_filename() or part.get_content_type().replace("/", "."), charset)

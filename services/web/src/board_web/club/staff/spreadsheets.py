@@ -1,5 +1,6 @@
 """Reads the cells of a CSV or xlsx file as text, whatever its encoding and separator. `member_list` interprets them."""
 
+import codecs
 import csv
 import io
 import re
@@ -50,7 +51,11 @@ _NumberedRows = Iterator[tuple[int, list[str]]]
 
 def guess_text(content: bytes) -> charsets.Decoded | None:
     """Return the file's text in its likeliest encoding, or None for a workbook."""
-    return None if content.startswith(_ZIP_SIGNATURE) else charsets.decode(content, _GUESSED_ENCODINGS)
+    if content.startswith(_ZIP_SIGNATURE):
+        return None
+    if content.startswith(codecs.BOM_UTF8):  # The mark declares the encoding, so a damaged byte is no reason to guess.
+        return charsets.Decoded.of(content, "utf-8-sig")
+    return charsets.decode(content, _GUESSED_ENCODINGS)
 
 
 def read(content: bytes | None, encoding: str = "") -> dict[str, dict[int, list[str]]]:

@@ -1,7 +1,7 @@
 """The headings of names and addresses. Those of a member's status are in `exclusions`.
 
 To add a heading, add it to its kind in `HEADINGS`, spelled as `key_of` returns it: "E-mail Address (home)" is `emailaddress`.
-Then add a case to `test_headings` in tests/staff/test_member_list.py.
+Then add a case to `test_headings` in tests/club/staff/test_member_list.py.
 """
 
 import re
