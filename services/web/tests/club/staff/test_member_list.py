@@ -72,6 +72,12 @@ def test_a_bad_byte_does_not_garble_a_list_with_a_byte_order_mark() -> None:
     assert list_preview.build(content, "list.csv", {}).groups[0].warning
 
 
+def test_no_encoding_is_offered_in_which_the_list_would_be_refused() -> None:
+    preview = list_preview.build(KOREAN.encode("utf-16"), "list.csv", {"choice-encoding": "cp1252"})
+    assert list(preview.groups[0].questions[0].options) == [""]
+    assert [(row.name, row.email) for row in preview.rows] == [MINJI, JUN]
+
+
 def test_western_lists() -> None:
     for name in ("José Müller", "Conceição Ángel", "Seán O’Brien"):  # The second is valid CP949 too.
         for header, cells in (("Full Name", name), ("First name;SURNAME", name.replace(" ", ";")), ("Wer", name)):

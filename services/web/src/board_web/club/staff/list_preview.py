@@ -75,7 +75,9 @@ def _ask_for_encoding(content: bytes, guess: Decoded, answers: dict[str, str]) -
     """Offer each encoding with a sample, because a few names are too little text for a reliable guess."""
     options = {"": _automatic(f"{guess.sample} ({_encoding_name(guess.codec)})".strip())}
     for codec, name in spreadsheets.ENCODINGS.items():
-        options[codec] = f"{Decoded.of(content, codec).sample} ({name})".strip()
+        decoded = Decoded.of(content, codec)
+        if "\0" not in decoded.text:  # Read in another encoding, UTF-16 has null characters, and the file would be refused.
+            options[codec] = f"{decoded.sample} ({name})".strip()
     question = Question(f"{ANSWER_PREFIX}encoding", _("Which spelling is right?"), options)
     question.take_answer(answers)
     used = Decoded.of(content, question.answer) if question.answer else guess
