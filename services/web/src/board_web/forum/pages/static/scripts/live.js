@@ -200,7 +200,10 @@ async function refetch() {
   const response = await fetch(location.href).catch(() => null);
   const text = await response?.text().catch(() => "");
   const page = text && new DOMParser().parseFromString(text, "text/html");
-  if (page && "noStream" in page.documentElement.dataset) hasStream = false;
+  if (page && "noStream" in page.documentElement.dataset) {
+    hasStream = false;
+    rest();
+  }
   if (page && (GONE.includes(response.status) || new URL(response.url).pathname === "/login")) return sayGone(page);
   if (page && response.ok && !page.querySelector("[data-outage]")) return takePage(page);
   current = 0;
