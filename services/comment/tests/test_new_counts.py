@@ -46,9 +46,9 @@ def write(article_id: int | str, writer_ids: Any, **fields: Any) -> None:
     )
 
 
-def ask(*article_ids: str, blocked: str = "") -> Any:
+def ask(*article_ids: str, blocked: str | None = None) -> Any:
     query = {"since": ",".join(f"{article_id}-{VISIT.timestamp() * 1000:.0f}" for article_id in article_ids)}
-    return client_of(MEMBER).get(PATH, query, headers={BLOCKED_HEADER: blocked})
+    return client_of(MEMBER).get(PATH, query, headers={} if blocked is None else {BLOCKED_HEADER: blocked})
 
 
 def test_each_article_has_one_count_however_many_people_have_commented(others: BoardServices) -> None:
@@ -82,7 +82,7 @@ def test_the_blocks_reach_no_cache_and_no_log(others: BoardServices, caplog: pyt
     assert PATH in caplog.text and str(TROLL) not in caplog.text
 
 
-@pytest.mark.parametrize("blocked", ["x", "1,", "0", str(ID_MAX + 1), ",".join(["1"] * (BLOCKS_MAX + 1))], ids=range(5))
+@pytest.mark.parametrize("blocked", ["", "x", "1,", "0", str(ID_MAX + 1), ",".join(["1"] * (BLOCKS_MAX + 1))], ids=range(6))
 def test_a_bad_list_of_blocks_is_refused(blocked: str) -> None:
     response = ask("1", blocked=blocked)
     assert (response.status_code, response.json()["errors"][0]["field"]) == (400, BLOCKED_HEADER)

@@ -73,7 +73,7 @@ def _readable_visits(request: Request) -> dict[int, datetime]:
 
 def _blocked_ids(request: Request) -> set[int]:
     text = request.headers.get(BLOCKED_HEADER)
-    if not text:
+    if text is None:
         return set()
     if not _BLOCKED_IDS.fullmatch(text):
         raise BadInput(BLOCKED_HEADER, f"up to {BLOCKS_MAX} ids are allowed, with commas between", "invalid")
