@@ -192,7 +192,7 @@ def test_purge_erases_deleted_texts_from_every_file_and_keeps_the_rest(tmp_path:
             == brokers | {"comment"}
         )
         assert directories_with(NAME, tmp_path) - consumers == brokers | {"web", "valkey"}
-        assert directories_with(LETTER, tmp_path) == brokers | {"log"}
+        assert directories_with(LETTER, tmp_path) == brokers | {"log", "notification"}  # Its inbox stores dead letters as rows.
         assert "article-topic.read-view.dlt" in " ".join(directories_with(LETTER, tmp_path / "broker-1"))
         assert not any(log_start_offsets(board)) and deletions_are_seen(board)
 
