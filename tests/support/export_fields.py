@@ -6,7 +6,7 @@ from board_web.club.personal.export_schema import ExportOutput
 from rest_framework import serializers
 
 # All other simple fields are strings.
-JSON_TYPES = {serializers.BooleanField: bool, serializers.IntegerField: int, serializers.DictField: dict}
+JSON_TYPES = {serializers.BooleanField: bool, serializers.IntegerField: int, serializers.FloatField: float}
 
 
 def assert_described(export: dict[str, Any]) -> None:

@@ -195,7 +195,8 @@ def test_export_has_the_members_own_progress(minji: Visitor, join: Join, control
     assert_described(export)
     assert export["lesson_choices"] == [{"drill": "leader-dies", "answer": 1}]
     (result,) = export["lesson_results"]
-    assert (result["predicted"], result["outcome"]["facts"], result["steps"][0]["events"]) == (1, {"taken": 128}, [EVENT])
+    assert (result["predicted"], result["steps"][0]["events"]) == (1, [EVENT])
+    assert result["outcome"]["facts"] == [{"name": "taken", "value": "128"}]
 
 
 def test_progress_is_deleted_with_the_account(minji: Visitor, join: Join, control: ControlPort) -> None:

@@ -42,7 +42,7 @@ COMMENT = ("id", "article_id", "parent_id", *COMMENT_TEXTS, "created_at", "modif
 LIKE = ("article_id", "created_at")
 NOTIFICATION = ("kind", "created_at", "article_id", "comment_id", "actor_id", "action", "reason", "seen", "read")
 FOLLOW = ("article_id", "board_id", "following", "since")
-LESSON_RESULT = ("drill", "predicted", "replicas", "outcome", "problem", "steps")
+LESSON_RESULT = ("drill", "predicted", "replicas", "problem", "steps")
 PIECE_BYTES = 1 << 16
 
 
@@ -238,7 +238,14 @@ def _lesson_choices(user: User) -> Iterator[Json]:
 def _lesson_results(user: User) -> Iterator[Json]:
     for result in Result.objects.filter(user=user).order_by("drill", "id").iterator():
         began_at = None if result.began_at is None else format_time(result.began_at)
-        yield {name: getattr(result, name) for name in LESSON_RESULT} | {"began_at": began_at}
+        outcome = None if result.outcome is None else _with_listed_facts(result.outcome)
+        yield {name: getattr(result, name) for name in LESSON_RESULT} | {"began_at": began_at, "outcome": outcome}
+
+
+def _with_listed_facts(outcome: Json) -> Json:
+    """Each drill has its own facts. As a list of names and values, they have a type in generated clients."""
+    facts = [{"name": name, "value": str(value)} for name, value in outcome["facts"].items()]
+    return outcome | {"facts": facts}
 
 
 def _of_notifications(user: User) -> dict[str, Iterable[Json]]:

@@ -131,14 +131,47 @@ class ExportedLessonChoice(serializers.Serializer[Any]):
     answer = serializers.IntegerField(help_text="The answer that was chosen last, counted from 0.")
 
 
+class ExportedLessonFact(serializers.Serializer[Any]):
+    name = serializers.CharField()
+    value = serializers.CharField()
+
+
+class ExportedLessonOutcome(serializers.Serializer[Any]):
+    answer = serializers.IntegerField(allow_null=True, help_text="The right answer, counted from 0; null if none fits.")
+    holds = serializers.BooleanField(help_text="Whether the run confirms the lesson's statement.")
+    facts = ExportedLessonFact(many=True, help_text="What was measured.")
+
+
+class ExportedLessonText(serializers.Serializer[Any]):
+    ko = serializers.CharField()
+    en = serializers.CharField()
+
+
+class ExportedLessonEvent(serializers.Serializer[Any]):
+    """A mark in the timeline of a run."""
+
+    seconds = serializers.FloatField(help_text="Since the start of the run.")
+    role = serializers.CharField()
+    lane = serializers.CharField()
+    kind = serializers.CharField()
+    label = ExportedLessonText(required=False)  # type: ignore[assignment] # Every field has an attribute of this name.
+    chart = ExportedLessonText(required=False)
+    count = serializers.IntegerField(required=False)
+
+
+class ExportedLessonStep(ExportedLessonText):
+    seconds = serializers.FloatField(help_text="Since the start of the run.")
+    events = ExportedLessonEvent(many=True, required=False)
+
+
 class ExportedLessonResult(serializers.Serializer[Any]):
     drill = serializers.CharField()
     began_at = TimeField(allow_null=True)
     predicted = serializers.IntegerField(help_text="The answer that was chosen before the run, counted from 0.")
     replicas = serializers.IntegerField()
-    outcome = serializers.DictField(allow_null=True, help_text="What was measured; null unless the run has finished.")
+    outcome = ExportedLessonOutcome(allow_null=True, help_text="Null unless the run has finished.")
     problem = serializers.CharField(help_text="Why the run failed; else empty.")
-    steps = serializers.ListField(child=serializers.DictField())
+    steps = ExportedLessonStep(many=True)
 
 
 class ExportedNotification(serializers.Serializer[Any]):
