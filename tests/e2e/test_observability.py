@@ -3,6 +3,7 @@
 A service's "worker" is its background process, which consumes events or runs tasks.
 """
 
+import json
 import re
 import threading
 from collections.abc import Iterator
@@ -127,6 +128,10 @@ def is_cached_read_counted(board: EmbeddedBoard) -> bool:
 def test_scrape_targets_serve_every_metric_that_dashboards_and_alerts_use(observed: EmbeddedBoard) -> None:
     wait_until(lambda: total(observed, "web worker", "board_tasks_total", outcome="success"), "the export")
     wait_until(lambda: total(observed, "search worker", "board_consumer_lag") == 0, "committed offsets")
+    producer = Producer({"bootstrap.servers": observed.bootstrap_servers})
+    producer.produce("article-topic", json.dumps({"specversion": "1.0", "id": "1", "source": "/test", "type": "article.unknown"}))
+    assert producer.flush(TIMEOUT_SECONDS) == 0
+    wait_until(lambda: total(observed, "popular worker", "board_skipped_events_total", type="article.unknown"), "a skipped event")
     wait_until(lambda: is_cached_read_counted(observed), "a read that the cache has counted")
     targets = yaml.safe_load(observed.must("metrics"))["scrape_configs"][0]["static_configs"][0]["targets"]
     assert len(targets) == len(observed.processes().keys() - {"broker", "valkey"})
