@@ -81,7 +81,8 @@ def _ask_for_encoding(content: bytes, guess: Decoded, answers: dict[str, str]) -
     question = Question(f"{ANSWER_PREFIX}encoding", _("Which spelling is right?"), options)
     question.take_answer(answers)
     used = Decoded.of(content, question.answer) if question.answer else guess
-    group = QuestionGroup(f"{_('Encoding')}: {_encoding_name(used.codec)}", [question])
+    heading = _("Encoding")  # Inside an f-string, Python 3.11 would hide it from `manage.py messages`.
+    group = QuestionGroup(f"{heading}: {_encoding_name(used.codec)}", [question])
     is_guessed_code_page = not question.answer and not guess.codec.startswith("utf")
     if is_guessed_code_page or UNDECODED in used.text:
         group.warning = _("This file is not in UTF-8, so names may be garbled. Check their spelling, or save it as CSV UTF-8.")
