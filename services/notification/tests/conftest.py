@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from django.utils import timezone
 from event_histories import id_of
-from notification import badges
+from notification import badges, caching
 from notification.models import Beginning
 from notification.valkey_names import ALIVE
 from peers.valkey import ValkeyServer, valkey
@@ -163,6 +163,9 @@ def board(database: Any, server: ValkeyServer, settings: Any, monkeypatch: pytes
     badges.valkey().flushall()
     badges.valkey().set(ALIVE, badges.CURRENT)
     monkeypatch.setattr("notification.api.freshness.is_behind", lambda: False)
+    # Every member's totals are cached, so that every test would notice an outdated one.
+    monkeypatch.setattr(caching, "ROWS_MIN", 0)
+    caching.cache.clear()
     Beginning.objects.update(at=timezone.now() - 2 * DAY)
     found = Board()
     for user_id, name in enumerate(("민지", "Jun", "철수"), 1):

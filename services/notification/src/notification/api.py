@@ -149,7 +149,7 @@ class NoticeOutput(serializers.Serializer[Any]):
 
 def _readable(request: Request, among: Q = selectors.EVERYTHING) -> Q:
     """Narrow the filter `among` to the caller's notifications about articles on boards that the caller may read."""
-    return among & selectors.readable(scope_of(request), Notification.objects.filter(among, recipient_id=caller_of(request).id))
+    return among & selectors.readable(scope_of(request), lambda: selectors.post_ids_of(caller_of(request).id, among))
 
 
 def _article_fields(article_id: int | None, article: Text | None, blocked_ids: set[int], *, is_muted: bool) -> Json:
@@ -327,11 +327,16 @@ class BlocksView(OwnView):
 
 
 class ThreadReadView(OwnView):
-    @extend_schema(operation_id="thread_read", request=ThreadInput, responses=CountsOutput)
+    @extend_schema(operation_id="thread_read", request=ThreadInput, responses={200: CountsOutput, 204: None})
     def put(self, request: Request, article_id: int) -> Response:
-        """Mark the notifications of an article and its comments as read, except decisions of staff."""
+        """Mark the notifications of an article and its comments as read, except decisions of staff.
+
+        With `Prefer: return=minimal`, the response is a 204 without counts if none of them was unread.
+        """
         member_id = caller_of(request).id
-        services.read_thread(member_id, article_id, **body_of(request, ThreadInput))
+        has_marked = services.read_thread(member_id, article_id, **body_of(request, ThreadInput))
+        if not has_marked and "return=minimal" in request.headers.get("Prefer", ""):
+            return Response(status=204)
         return Response(CountsOutput(selectors.counts(member_id, _readable(request))).data)
 
 

@@ -9,7 +9,7 @@ from board_rules import mentions
 from board_rules.name_history import hash_name
 from django.db.models import Q
 
-from notification import badges
+from notification import badges, caching
 from notification.models import (
     COMMENT,
     NAME_MAX,
@@ -137,3 +137,4 @@ def erase_member(member_id: int) -> None:
     texts = Text.objects.filter(writer_id=member_id)
     texts.update(excerpt="")
     texts.filter(key__startswith=COMMENT).update(is_shown=False)
+    caching.revise(Notification.objects.filter(cause__in=texts.values("key")))  # A text that was handed over has another actor.

@@ -178,7 +178,7 @@ class Notification(models.Model):
     actor_id = models.BigIntegerField(null=True, db_index=True)  # Who wrote the cause; null for a decision.
     # The text that it is about, and that text's article. Both are null for a decision about all texts of the recipient.
     text = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, null=True, db_index=False, related_name="+")
-    article = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, null=True, related_name="+")
+    article = models.ForeignKey(Text, models.DO_NOTHING, db_constraint=False, null=True, db_index=False, related_name="+")
     action = models.TextField(default="")
     reason = models.TextField(default="")
     staff_id = models.BigIntegerField(null=True)  # Who made the decision. The recipient is not told.
@@ -189,14 +189,17 @@ class Notification(models.Model):
     is_seen = models.BooleanField(default=False)
     is_read = models.BooleanField(default=False)
     mail_priority = models.SmallIntegerField(choices=Priority, null=True)  # Null once the web service has collected it for mail.
+    revision = models.BigIntegerField(default=0, db_default=0)  # `caching.revise` raises it.
 
     class Meta:
         db_table = "notification"
         constraints = (models.UniqueConstraint(fields=("cause", "recipient_id"), name="notification_once"),)
         indexes = (
             models.Index(fields=("recipient_id",), name="notification_recipient"),
+            models.Index(fields=("article", "recipient_id"), name="notification_article"),
             models.Index(fields=("recipient_id",), name="notification_unseen", condition=models.Q(is_seen=False)),
             models.Index(fields=("recipient_id",), name="notification_unread", condition=models.Q(is_read=False)),
+            models.Index(fields=("recipient_id", "revision"), name="notification_revised", condition=models.Q(revision__gt=0)),
             models.Index(
                 fields=("mail_priority", "id"), name="notification_to_mail", condition=models.Q(mail_priority__isnull=False)
             ),

@@ -14,7 +14,7 @@ from django.utils import timezone
 from servicekit.db.plain_sql import rows
 from servicekit.ids import is_imported, made_at
 
-from notification import badges, fan_out, model_sql
+from notification import badges, caching, fan_out, model_sql
 from notification.models import (
     ARTICLE,
     BOARD,
@@ -110,6 +110,7 @@ class Notifier:
             if (kind, is_withdrawn) != (row.kind, row.is_withdrawn):
                 row.kind, row.is_withdrawn = kind, is_withdrawn
                 row.save(update_fields=["kind", "is_withdrawn"])
+                caching.revise(Notification.objects.filter(id=row.id))
                 badges.mark_changed(row.recipient_id)
         for recipient_id, (kind, at) in list(recipients.items())[: max(0, RECIPIENTS_MAX - len(stored_rows))]:
             notification = Notification(recipient_id=recipient_id, cause=text.key, kind=kind, at=at, actor_id=text.writer_id)
@@ -152,6 +153,7 @@ class Notifier:
         if at < max(self._began_at, self._now - RETENTION):
             return
         withheld_mails = Notification.objects.filter(article=article, mail_priority=Priority.WITHHELD, is_read=False)
+        caching.revise(withheld_mails)
         # The time is reset, because the web service does not mail notifications that are days old.
         withheld_mails.update(mail_priority=Priority.PERSONAL, at=at)
         # Skip an article older than RETENTION: its notifications are deleted, so a follower could be notified twice.

@@ -29,7 +29,7 @@ from servicekit.runtime.valkey_errors import raise_unless_outage
 from notification import badges, consumers, locking
 from notification.members import erase_member
 from notification.models import Member, Text
-from notification.texts import erase_mention_words, text_key
+from notification.texts import erase_mention_words, note_visibility_change, text_key
 
 log = logging.getLogger(__name__)
 BATCH = 50  # The number of events in one transaction. It is small, because the transaction blocks all workers.
@@ -143,6 +143,7 @@ def _rewind_text(key: str, version: int, log_version: int | None) -> None:
     # The log lacks the text: a republish omits hidden comments, for example. Blank it, but keep its writer for later replies.
     elif row.update(version=0, is_shown=False, excerpt=""):
         erase_mention_words(key)
+        note_visibility_change(key)
 
 
 def apply(events: list[Envelope]) -> None:

@@ -4,7 +4,7 @@ Notifications of one kind about one article are grouped ("folded") into an `Entr
 usually from `readable`. Functions that need the reading policy (who may read which board) raise Unavailable if it is unknown.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from operator import attrgetter
@@ -18,6 +18,7 @@ from servicekit.db import plain_sql
 from servicekit.db.long_lists import long_list
 from servicekit.rest.problems import NotFound
 
+from notification.caching import cached_by_version
 from notification.models import (
     ARTICLE,
     INDEPENDENT_KINDS,
@@ -84,14 +85,23 @@ def shown() -> QuerySet[Notification]:
     return _existing().filter(~is_blocked, is_muted=False)
 
 
-def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
-    """Return a filter that limits the notifications in `among` to those about posts that the scope may read."""
+def post_ids(notifications: QuerySet[Notification]) -> list[int]:
+    """Return the ids of the shown posts that these notifications are about."""
+    return list(notifications.filter(article__is_shown=True).values_list("article__article_id", flat=True).distinct())
+
+
+@cached_by_version
+def post_ids_of(member_id: int, among: Q) -> list[int]:
+    return post_ids(Notification.objects.filter(among, recipient_id=member_id))
+
+
+def readable(scope: Scope, find_post_ids: Callable[[], list[int]]) -> Q:
+    """Return a filter that limits notifications to those about the found posts that the scope may read."""
     condition = EVERYTHING if scope.audience == STAFF else ~Q(kind__in=OF_STAFF)
     if scope.sees_all:
         return condition
     # An allowlist, so that a notification that arrives after this query is left out rather than shown unchecked.
-    article_ids = among.filter(article__is_shown=True).values_list("article__article_id", flat=True).distinct()
-    keys = [key_of(ARTICLE, article_id) for article_id in scope.readable(article_ids)]
+    keys = [key_of(ARTICLE, article_id) for article_id in sorted(scope.readable(find_post_ids()))]
     return condition & (_INDEPENDENT_OF_POST | Q(article__in=long_list(keys)))
 
 
@@ -100,7 +110,8 @@ def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> Que
     rows = shown().filter(only, is_read=False)
     if member_ids is not None:
         rows = rows.filter(recipient_id__in=member_ids)
-    return rows.filter(readable(lease.scope(MEMBERS), rows) | Q(recipient_id__in=Staff.objects.values("id")))  # Staff see all.
+    for_members = readable(lease.scope(MEMBERS), lambda: post_ids(rows))
+    return rows.filter(for_members | Q(recipient_id__in=Staff.objects.values("id")))  # Staff see all.
 
 
 def with_backlog(member_ids: Iterable[int], size: int) -> set[int]:
@@ -141,6 +152,7 @@ def unseen_count_up_to(member_id: int, limit: int) -> int:
     return min(limit, sum(unseen for _, _, unseen in totals))
 
 
+@cached_by_version
 def counts(member_id: int, only: Q = EVERYTHING) -> dict[str, int]:
     """Return the member's counts `unseen` and `unread`, and the highest id as `up_to`."""
     visible = shown().filter(only, recipient_id=member_id)
@@ -168,6 +180,11 @@ def entry_of(notification: Notification) -> Entry:  # The group whose newest not
 
 def entries(member_id: int, *, after: str | None, limit: int, only: Q = EVERYTHING) -> list[Entry]:
     """Return a page of groups, unread ones first and then the newest. `after` is the `Entry.position` to continue from."""
+    return _entries(_page_of_folds(member_id, after, limit, only))
+
+
+@cached_by_version  # A fold has only ids and numbers, so no text is cached.
+def _page_of_folds(member_id: int, after: str | None, limit: int, only: Q) -> list[dict[str, Any]]:
     groups = _folds(shown().filter(only, recipient_id=member_id))
     if after is not None:
         is_read, milliseconds, last_id = map(int, after.split("-"))
@@ -175,7 +192,7 @@ def entries(member_id: int, *, after: str | None, limit: int, only: Q = EVERYTHI
         is_older = Q(last_at__lt=at) | Q(last_at=at, last_id__lt=last_id)
         # After a read group come only older read ones. After an unread group come the older unread ones, and all read ones.
         groups = groups.filter((Q(is_read=True) & is_older) if is_read else (Q(is_read=True) | is_older))
-    return _entries(groups.order_by("is_read", "-last_at", "-last_id")[:limit])
+    return list(groups.order_by("is_read", "-last_at", "-last_id")[:limit])
 
 
 def unfolded(member_id: int, *, limit: int, only: Q) -> list[Entry]:

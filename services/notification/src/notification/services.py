@@ -12,7 +12,7 @@ from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox.idling import wake_after_commit
 from servicekit.rest.problems import FieldConflict
 
-from notification import badges, block_changes, fan_out, locking, selectors
+from notification import badges, block_changes, caching, fan_out, locking, selectors
 from notification.models import ARTICLE, BOARD, COMMENT, Block, Broadcast, Follow, Kind, Member, Mute, Notification, Text, key_of
 
 MUTES_MAX = 1000
@@ -50,15 +50,20 @@ def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -
     return entry
 
 
-def read_thread(member_id: int, article_id: int, comment_ids: Collection[int] | None) -> None:
-    """Mark the notifications of a post and these comments (None: all) as read. Staff decisions are not on its page, and stay."""
+def read_thread(member_id: int, article_id: int, comment_ids: Collection[int] | None) -> bool:
+    """Mark the notifications of a post and these comments (None: all) as read, and return whether any was unread.
+
+    Staff decisions are not on its page, and stay.
+    """
     article_key = key_of(ARTICLE, article_id)
     rows = Notification.objects.filter(recipient_id=member_id, article=article_key, is_read=False).exclude(kind=Kind.DECISION)
     if comment_ids is not None:
         rows = rows.filter(text__in=[article_key, *(key_of(COMMENT, comment_id) for comment_id in comment_ids)])
-    if rows.exists():
-        with _changing(member_id):
-            rows.update(is_seen=True, is_read=True)
+    if not rows.exists():
+        return False
+    with _changing(member_id):
+        rows.update(is_seen=True, is_read=True)
+    return True
 
 
 def _now() -> datetime:  # Cut to milliseconds, so that it can be compared with the times of events.
@@ -144,3 +149,4 @@ def blocks_set(member_id: int, blocked_ids: Collection[int]) -> None:
         lifted_blocks.delete()
         blocks = [Block(member_id=member_id, blocked_id=blocked_id) for blocked_id in blocked_ids]
         Block.objects.bulk_create(blocks, ignore_conflicts=True)
+        caching.revise(Notification.objects.filter(recipient_id=member_id))

@@ -12,7 +12,7 @@ from django.db.models import Q
 from django.db.models.functions import Coalesce
 from servicekit.envelope import Envelope
 
-from notification import badges, model_sql
+from notification import badges, caching, model_sql
 from notification.models import ARTICLE, COMMENT, Decision, Kind, Member, Mention, Notification, PastName, Text, key_of, where
 from notification.notifying import ID_TOLERANCE, Notifier
 
@@ -76,8 +76,14 @@ def store_text(notifier: Notifier, event: Envelope[object], origin: Origin | Non
     # Hiding or showing a text changes the unseen counts (badges) of its recipients. A new text has no earlier recipients,
     # except those of the comments that arrived before it.
     if text.is_shown != was_shown and (stored is not None or has_dependents):
-        about_text = Q(cause=text.key) if text.is_comment else Q(article=text.key)
-        badges.mark_recipients_changed(Notification.objects.filter(about_text))
+        note_visibility_change(text.key)
+
+
+def note_visibility_change(key: str) -> None:
+    """Make the badges and the cached totals follow a text that was just hidden or shown."""
+    notifications = Notification.objects.filter(Q(cause=key) if key.startswith(COMMENT) else Q(article=key))
+    badges.mark_recipients_changed(notifications)
+    caching.revise(notifications)
 
 
 def _hand_over(notifier: Notifier, text: Text, event: Envelope, *, is_restored: bool) -> bool:

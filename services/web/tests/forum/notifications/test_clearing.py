@@ -10,6 +10,7 @@ import pytest
 from board_rules.valkey_names import UNREAD_THREADS
 from board_services import BoardServices
 from board_web.forum.notifications import service
+from board_web.shared.clients.http import Response
 from board_web.shared.live import badges
 from page_visitor import Visitor
 
@@ -39,3 +40,20 @@ def test_only_a_thread_with_notifications_costs_a_request(
     assert requested_posts == []
     # A real visit sends the request, and the page's badge shows the count from the answer.
     assert " data-unseen>7</span>" in minji.get(f"/a/{post}").html and requested_posts == [post]
+
+
+def test_the_header_keeps_its_count_if_nothing_was_unread(
+    join: Callable[..., Visitor], services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    minji, post = join("minji"), int(services.article()["id"])
+    preferences = []
+
+    def ask(method: str, url: str, *, headers: dict[str, str], **_: object) -> Response:
+        preferences.append(headers["Prefer"])
+        return Response(None, {})
+
+    monkeypatch.setattr(service, "ask", ask)
+    monkeypatch.setattr(badges.badges, "of", lambda member_id: 4)
+    monkeypatch.setattr("board_web.forum.notifications.clearing.may_have_unread", lambda *_: True)
+    monkeypatch.setattr("board_web.forum.notifications.clearing.WAIT_SECONDS", 60)
+    assert " data-unseen>4</span>" in minji.get(f"/a/{post}").html and preferences == ["return=minimal"]

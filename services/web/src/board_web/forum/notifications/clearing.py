@@ -23,6 +23,7 @@ def clear_thread(request: HttpRequest, user: User | None, article_id: int, comme
         return {}
     comment_ids = [comment["id"] for comment in comments["items"]] if comments is not None else []
     try:
-        return {"unseen": part(lambda: service.read_thread(user, article_id, comment_ids)).result(WAIT_SECONDS)["unseen"]}
+        counts = part(lambda: service.read_thread(user, article_id, comment_ids)).result(WAIT_SECONDS)
     except (Refused, Unavailable, TimeoutError):
         return {}
+    return {} if counts is None else {"unseen": counts["unseen"]}

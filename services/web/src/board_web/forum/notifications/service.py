@@ -55,8 +55,11 @@ def put_with_token(authorization: str, path: str, body: Json) -> Any:
     return ask("PUT", f"{settings.NOTIFICATION_URL}/v1/{path}", body=body, headers={"Authorization": authorization}).body
 
 
-def read_thread(user: User, article_id: int, comment_ids: list[str]) -> NotificationCounts:  # Marks them as read.
-    return cast("NotificationCounts", _ask(user, "PUT", f"threads/{article_id}/read", body={"comment_ids": comment_ids}))
+def read_thread(user: User, article_id: int, comment_ids: list[str]) -> NotificationCounts | None:
+    """Mark the notifications of a post and these comments as read. Return the new counts, or None if none of them was unread."""
+    url = f"{settings.NOTIFICATION_URL}/v1/threads/{article_id}/read"
+    response = ask("PUT", url, user=user, body={"comment_ids": comment_ids}, headers={"Prefer": "return=minimal"})
+    return cast("NotificationCounts | None", response.body)
 
 
 def selection(user: User, causes: list[str]) -> NotificationPage:
