@@ -81,6 +81,7 @@ def _respond(loop: asyncio.AbstractEventLoop, environ: Environ, ask_django: Call
     """
     from board_web.forum.pages import guest_pages
     from board_web.gateway.caching.response_cache import ResponseCache
+    from board_web.server.catching_up import CatchUp
 
     missed, fresh, messages = Future(), Future(), []
 
@@ -94,7 +95,7 @@ def _respond(loop: asyncio.AbstractEventLoop, environ: Environ, ask_django: Call
     async def collect(message: Any) -> None:
         messages.append(message)
 
-    cache = ResponseCache(django, variant_of=guest_pages.preferences_of, on_hit=guest_pages.count_view)
+    cache = ResponseCache(CatchUp(django), variant_of=guest_pages.preferences_of, on_hit=guest_pages.count_view)
     responding = asyncio.run_coroutine_threadsafe(cache(_scope_of(environ), None, collect), loop)
     wait([missed, responding], return_when=FIRST_COMPLETED)
     if missed.done():

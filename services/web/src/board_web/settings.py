@@ -16,6 +16,7 @@ from servicekit.runtime import environment
 from servicekit.settings import *
 from tinykraft_wire.client.security import ClientSecurity
 
+from board_web.base import server_locks  # noqa: F401 - it opens a file that the server's forked processes must inherit
 from board_web.base.deployment import (
     control,
     group_filter,
@@ -73,6 +74,7 @@ MIDDLEWARE = [
     "servicekit.rest.caching.CacheControlMiddleware",
     "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
+    "board_web.server.catching_up.SiteSettingsMiddleware",
     "board_web.server.cors.CorsMiddleware",
     "board_web.server.proxy_health.ProxyHealthMiddleware",
     "board_web.forum.pages.proxy_problems.ProxyProblemsMiddleware",
@@ -127,6 +129,7 @@ RESPONSE_CACHE = environment.choice("BOARD_CACHE", ("ON", "OFF"), "ON") == "ON" 
 
 # How many streams of /v1/changes one process of web serves at once.
 CHANGE_STREAMS_MAX = environment.whole_number("BOARD_CHANGE_STREAMS", 100, smallest=1, largest=10_000)
+SERVER_PROCESSES = 2  # By default the server has one process for each core, up to this many.
 
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")

@@ -21,6 +21,7 @@ from servicekit.rest.problems import BadInput, FieldForbidden, Unavailable
 from board_web.accounts import events
 from board_web.accounts.models import NOTE_MAX, Invitation, SignUpMode, User
 from board_web.accounts.set_up import digest_of
+from board_web.base import cache_invalidation
 
 OPEN, BY_INVITATION, CLOSED = MODES = ("open", "invitation", "closed")
 DAYS_DEFAULT = 7
@@ -72,7 +73,7 @@ def _mode_in_force(row: SignUpMode) -> str:
 
 
 def is_offered() -> bool:
-    """Return whether pages link to sign-up, without a query. Another process's change shows after the next call of `stored`."""
+    """Return whether pages link to sign-up, without a query."""
     return _last_mode != CLOSED
 
 
@@ -82,7 +83,7 @@ def set_mode(chosen: str) -> None:
         raise BadInput("mode", f"one of {', '.join(MODES)} is needed")
     with unit_of_work():
         SignUpMode.objects.update_or_create(only=1, defaults={"mode": chosen, **_CHOSEN})
-        transaction.on_commit(stored)  # Refreshes the cache of `is_offered`.
+        _refresh_copies()
 
 
 def open_with_the_site() -> None:
@@ -90,7 +91,13 @@ def open_with_the_site() -> None:
     with unit_of_work():
         fields = {"mode": OPEN, "is_open_forum": True, "is_chosen": False, "is_inherited": False}
         SignUpMode.objects.update_or_create(only=1, defaults=fields)
-        transaction.on_commit(stored)
+        _refresh_copies()
+
+
+def _refresh_copies() -> None:
+    """After the commit, refresh the cache of `is_offered` in all processes."""
+    transaction.on_commit(stored)
+    cache_invalidation.announce()
 
 
 def end_open_sign_up() -> None:

@@ -19,7 +19,7 @@ from board_web.accounts.names import could_be_stored
 
 DELETED_ACCOUNT_NAME = ""  # `names_of` returns this for an account that has a `Departure` row.
 CACHE_ENTRIES_MAX = 10_000
-CACHE_TTL_SECONDS = 2.0  # A name may still show for this long after another process has deleted it.
+CACHE_TTL_SECONDS = 2.0  # A name may still show for this long after another process has deleted it, if Valkey is down.
 
 
 class Person(NamedTuple):

@@ -23,6 +23,7 @@ from board_web.forum.visits.recording import visits
 from board_web.gateway.caching.feed_follower import follower
 from board_web.gateway.caching.response_cache import ResponseCache
 from board_web.gateway.routing.forwarding import Gateway
+from board_web.server.catching_up import CatchUp
 from board_web.server.cors import CrossOrigin
 from board_web.server.debug_guard import RefuseProxies
 from board_web.shared.live.feed import Feed
@@ -53,7 +54,7 @@ class Layers:
         feed = Feed(VIEWERS_MAX, pages.wake_up, follower)  # Passes the changes from Valkey to the open pages and the cache.
         self.followers = (feed, Presence(feed), pages)  # `Presence` tells the worker that pages are open.
         # Each layer passes on what is not its own.
-        self.gateway = Gateway(Uploads(RequestThreads(views)))
+        self.gateway = Gateway(CatchUp(Uploads(RequestThreads(views))))
         cache = ResponseCache(self.gateway, variant_of=guest_pages.preferences_of, on_hit=guest_pages.count_view)
         inner = CrossOrigin(Streams(cache, feed, pages))
         self.application: Application = ServeStaticASGI(

@@ -4,18 +4,16 @@ from django.conf import settings
 from servicekit.config import debug_mode
 from servicekit.worker import hooks
 
-from board_web.accounts import admission
 from board_web.base.site.current import current
 from board_web.base.site.mode import is_club
-from board_web.forum.mail import smtp
 from board_web.forum.visits.recording import visits
-
-LOADERS = (smtp.load, admission.stored)  # They fill the caches of the mail server and of who may sign up.
+from board_web.server import catching_up
 
 
 def follow_site() -> None:
-    """Load the site's settings, and reload them periodically. Among them is whether members may see the Kafka console."""
-    current.follow(*LOADERS)
+    """Load the site's settings, and keep them current. Among them is whether members may see the Kafka console."""
+    current.follow(*catching_up.LOADERS)
+    catching_up.follow_changes()
 
 
 def refuse_debug_mode_for_club() -> None:

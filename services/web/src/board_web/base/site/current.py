@@ -1,6 +1,6 @@
 """An in-process cache of the site's settings (name, rules, logo, time zone), so that pages need no query for them.
 
-The web process and the worker load it at their start, after each change, and once a minute for other processes' changes.
+Web's processes and the worker load it at their start and once a minute. Web also does after a change (`server.catching_up`).
 """
 
 import logging
@@ -55,6 +55,7 @@ class Current:
         Site.objects.get_or_create(id=ONLY_ID)
         if Site.objects.exclude(saved_steps__contains=step).update(saved_steps=Concat("saved_steps", Value(f" {step}"))):
             set_up_note.renew()
+            cache_invalidation.announce()
         self.load()
 
     def follow(self, *loaders: Callable[[], object]) -> None:

@@ -111,7 +111,7 @@ def from_header(text: str) -> str:
 
 
 def is_configured() -> bool:
-    """Return whether the board sends mail, without a query. Another process's change shows after the next `load`."""
+    """Return whether the board sends mail, without a query."""
     return settings.SMTP is not None or _has_stored
 
 
@@ -155,13 +155,21 @@ def store(tested: Server) -> None:
     if settings.SMTP is None:
         values |= vars(tested) | {"password": _cipher(tested).encrypt(tested.password.encode()).decode(), "place": _place()}
     _rows().update_or_create(id=1, defaults=values)
-    load()
+    _refresh_copies()
 
 
 def forget() -> None:
     """Delete the stored server with its password."""
     _rows().all().delete()
+    _refresh_copies()
+
+
+def _refresh_copies() -> None:
+    """Refresh the cache of `is_configured` in all processes."""
+    from board_web.base import cache_invalidation  # noqa: PLC0415 - settings are loaded before apps
+
     load()
+    cache_invalidation.announce()
 
 
 def _rows() -> "Manager[MailServer]":

@@ -42,13 +42,15 @@ class Shared(Generic[Value]):
         self._user = user
         may_be_cached = request is not None and not any(name.decode() in request.headers for name in NO_CACHE_HEADERS)
         self._is_used = user is not None and store.is_active and may_be_cached
+        self._may_have_written = request is not None and request.method != "GET"
         self._key = (key, reader.scope().cache_key, user is not None and user.is_staff)
 
     def get(self) -> Value | None:
         """Return a copy of the shared value, or None if it has to be made."""
         if not self._is_used or not store.has(self._key):
             return None
-        follower.catch_up_in_thread()
+        if self._may_have_written:  # Any request has caught up with the earlier writes before it reached Django.
+            follower.catch_up_in_thread()
         entry = store.get(self._key)
         if entry is None:
             return None

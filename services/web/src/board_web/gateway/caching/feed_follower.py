@@ -38,6 +38,7 @@ class Follower:
         self._store = followed_store
         self._watchers: list[tuple[str, Callable[[], None]]] = []
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._has_reply = False  # Whether Valkey answers the probes in time. No request waits while it does not.
         self._marker: str | None = None
         self._probe_id = ""
         self._reply: asyncio.Future[str] | None = None
@@ -61,21 +62,19 @@ class Follower:
 
         Concurrent requests share a probe. It must be the next one, because one that is under way may predate a change.
         """
-        if self._loop is not None and not self._store.is_suspended:
+        if self._loop is not None and self._has_reply:
             waiter = self._loop.create_future()
             self._waiting_for_next.append(waiter)
             self._is_wanted.set()
             await waiter
 
     def catch_up_in_thread(self) -> None:
-        if self._loop is not None and not self._store.is_suspended:
+        if self._loop is not None and self._has_reply:
             asyncio.run_coroutine_threadsafe(self.catch_up(), self._loop).result()
 
     async def run(self, subscription: PubSub) -> None:
         """Send probes on a subscription to the feed whenever requests wait for one. Raises RedisError or TimeoutError."""
         self.invalidate([EVERYTHING])
-        if not settings.RESPONSE_CACHE:  # The store then stays suspended.
-            return
         self._loop = asyncio.get_running_loop()
         self._is_wanted = asyncio.Event()
         upkeep = asyncio.create_task(self._keep_up())
@@ -98,6 +97,7 @@ class Follower:
 
     def suspend(self) -> None:
         """Empty the store until a probe succeeds, and let the waiting requests go on to their services."""
+        self._has_reply = False
         self._store.suspend()
         _release(self._waiting_for_this)
         _release(self._waiting_for_next)
@@ -127,6 +127,9 @@ class Follower:
 
     def _check(self, marker: str) -> None:
         """Start anew unless Valkey takes writes and still has the data of the previous probe."""
+        self._has_reply = True
+        if not settings.RESPONSE_CACHE:  # The store then stays suspended, and the probes serve only the watchers.
+            return
         if marker == _REFUSED and self._marker != _REFUSED:
             log.warning("requests bypass the cache, because Valkey refuses writes or scripts")
         if marker == _REFUSED or marker != self._marker or self._store.is_suspended:

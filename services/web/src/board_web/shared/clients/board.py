@@ -400,12 +400,13 @@ def may_write(user: User | None, shown: Board) -> bool:
 
 
 class Boards:
-    """A cache of all boards, refreshed once a minute. Its methods return only the boards that the reader may read."""
+    """A cache of all boards, refreshed once a minute and after `expire`. Its methods return only what the reader may read."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._items: list[Board] = []
         self._ask_at = 0.0  # When the next refresh is due, on the monotonic clock.
+        self._expiries = self._loaded_expiries = 0  # The calls of `expire`: all, and those before the last refresh.
         self.revision = 0  # Incremented by every refresh.
         self._policy_revision = ""
 
@@ -418,7 +419,8 @@ class Boards:
         # Refresh at once if the reading policy (who may read which board) is new: another process may have changed a board.
         if (revision := reader.scope().policy.revision) and revision != self._policy_revision:
             self._policy_revision, self._ask_at = revision, 0.0
-        if time.monotonic() >= self._ask_at and self._lock.acquire(blocking=not self._items):  # Wait only if nothing is cached.
+        must_wait = not self._items or self._is_expired()  # Otherwise the cached boards serve while another thread refreshes.
+        if self._is_due() and self._lock.acquire(blocking=must_wait):
             try:
                 self._refresh()
             finally:
@@ -434,9 +436,20 @@ class Boards:
             self._ask_at = 0.0
             self._refresh()
 
+    def expire(self) -> None:
+        """Make the next readers wait for a refresh, because a board may have changed. This does not block."""
+        self._expiries += 1
+
+    def _is_expired(self) -> bool:
+        return self._loaded_expiries != self._expiries
+
+    def _is_due(self) -> bool:
+        return self._is_expired() or time.monotonic() >= self._ask_at
+
     def _refresh(self) -> None:
-        if time.monotonic() < self._ask_at:
+        if not self._is_due():
             return  # Another thread has refreshed the cache while this one waited for the lock.
+        expiries = self._expiries
         try:
             self._items = ask("GET", f"{settings.ARTICLE_URL}/v1/boards", headers=service_key.headers()).body["items"]
             self.revision += 1
@@ -444,6 +457,7 @@ class Boards:
         except (Refused, Unavailable) as error:
             log.warning("the boards are not known: %s", error)
             self._ask_at = time.monotonic() + BOARDS_RETRY_SECONDS
+        self._loaded_expiries = expiries
 
     def by_slug(self, slug: str) -> Board | None:
         return self.find("slug", slug)
