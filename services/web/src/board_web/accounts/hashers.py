@@ -1,11 +1,11 @@
 """The password hasher."""
 
-import threading
-
 from django.contrib.auth.hashers import Argon2PasswordHasher
 
+from board_web.base.server_locks import ServerLock
+
 # Each hash takes `memory_cost` while it runs, so a burst of log-ins waits here instead of exhausting a small server.
-_one_at_a_time = threading.Lock()
+_one_at_a_time = ServerLock("password hashing")
 
 
 class Argon2(Argon2PasswordHasher):

@@ -8,6 +8,7 @@ from typing import ParamSpec, TypeVar
 
 from cachetools import LRUCache, cached
 from django.conf import settings
+from servicekit.serving import process_count
 
 P = ParamSpec("P")
 Text = TypeVar("Text", bound=str)
@@ -17,8 +18,9 @@ LOW_MEMORY_DIVISOR = 8  # Full caches would otherwise take a ninth of the smalle
 
 
 def capacity(bytes_max: int) -> int:
-    """Return the size of a cache in this process: `bytes_max`, or a part of it in low-memory mode."""
-    return bytes_max // LOW_MEMORY_DIVISOR if settings.LOW_MEMORY else bytes_max
+    """Return the size of a cache in this process. The server's processes share `bytes_max`, down to the low-memory size."""
+    divisor = LOW_MEMORY_DIVISOR if settings.LOW_MEMORY else min(process_count.read(), LOW_MEMORY_DIVISOR)
+    return bytes_max // divisor
 
 
 def memoized(bytes_max: int) -> Callable[[Callable[P, Text]], Callable[P, Text]]:

@@ -143,8 +143,11 @@ def test_long_lists_tables_and_many_links_are_within_the_budget() -> None:
     assert (html.count("<li>"), html.count("<td>"), html.count("<a ")) == (500, 1000, 500)
 
 
-@pytest.mark.parametrize(("low_memory", "call_count"), [(False, 1), (True, 2)])
-def test_memoized_cache_is_smaller_in_low_memory_mode(low_memory: bool, call_count: int, settings: Any) -> None:
+@pytest.mark.parametrize(("low_memory", "processes", "call_count"), [(False, 1, 1), (True, 1, 2), (False, 2, 2)])
+def test_memoized_cache_is_smaller_in_low_memory_mode_and_with_several_processes(
+    low_memory: bool, processes: int, call_count: int, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("servicekit.serving.process_count.read", lambda: processes)
     settings.LOW_MEMORY, calls = low_memory, []
 
     @memoized(100_000)

@@ -10,7 +10,6 @@ import re
 import subprocess
 import sys
 import tempfile
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -18,6 +17,7 @@ from typing import IO, Any
 
 from board_web.base import picture_sizes
 from board_web.base.picture_sizes import Size
+from board_web.base.server_locks import ServerLock
 from board_web.forum.pictures.refusals import NotTaken
 from board_web.forum.pictures.slots import RETRY_SECONDS, Slots
 
@@ -40,7 +40,7 @@ WAIT_SECONDS, RUN_SECONDS = 240.0, 120.0  # The timeouts for getting the decoder
 INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD", "TMPDIR")
 # Bounds the request threads that wait for the decoder, in all and per member. Most uploads have already queued in `receiving`.
 _queue = Slots(total=8, each=4)
-decoder_lock = threading.Lock()  # Held while any subprocess converts a picture, which bounds the memory.
+decoder_lock = ServerLock("picture decoder")  # Held while any subprocess converts a picture, which bounds the memory.
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,6 @@ Time and output size are linear in the length of the text. A text that would cos
 """
 
 import re
-import threading
 from collections.abc import Callable
 from contextlib import nullcontext
 from html import escape
@@ -16,6 +15,7 @@ from django.utils.safestring import SafeString, mark_safe
 
 from board_web.base import deployment
 from board_web.base.memoize import memoized
+from board_web.base.server_locks import ServerLock
 from board_web.shared.markup import direction, parser, plain_text
 from board_web.shared.markup.budget import Budget, TooExpensive
 
@@ -39,8 +39,8 @@ UNFORMATTED = '<p class="plain-text" dir="auto">'
 # Matches a truncated `![alt](/pictures/…` at the end of a text, as in excerpts that release 0.12 or earlier has stored.
 _CUT_PICTURE = re.compile(r"!\[((?:[^][\\]|\\.)*+)\]\(/p[\w/.-]*$")
 _parser = parser.make()
-# The tokens of one long text can take 50 MB. Threads would not parse two texts any faster together than in turn.
-_long_text_lock = threading.Lock()
+# The tokens of one long text can take 50 MB.
+_long_text_lock = ServerLock("long text")
 _cleaner = nh3.Cleaner(tags=TAGS, attributes=ATTRIBUTES, url_schemes=SCHEMES, link_rel="nofollow noopener ugc")
 
 
