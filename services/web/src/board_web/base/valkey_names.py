@@ -4,6 +4,7 @@ CACHE_MARKER = "board_web:cache-marker"
 PAGES_OPEN = "board_web:pages-open"  # Exists while any process of web has an open page, and a little longer.
 VIEWS_CHANNEL = "board_web:news"  # Sends new totals of views to the open pages.
 CLUSTER_CHANNEL = "board_web:cluster"  # Sends the state of the Kafka cluster to the open pages.
+PEERS_CHANNEL = "board_web:peers"  # Messages among the processes of web.
 
 # Counting views.
 SEEN_BY_READER = "board_web:seen:{article_id}:{reader}"

@@ -23,15 +23,15 @@ EVENT_STREAM = "text/event-stream"
 LAST_EVENT_ID = "Last-Event-ID"
 _JSON = "application/json"
 _EXAMPLE_STREAM = """event: position
-id: 5f0c2a9e41d7b368-79031562-3b1871dd
+id: Xw0qnkHXs2h5AxViOxhx3YFSUBTOsebEei0D9RIAQxq7kLHmxHotA_USAEMe
 data: {}
 
 event: change
-id: 5f0c2a9e41d7b368-81250114-3b1871dd
+id: kLHmxHotA_VfDCqeQdezaIElARQ7GHHdeQMVYk3fUq8Zr0bNw7TjLc2Ve9Ka
 data: {"type": "comment.created", "comment_id": "2", "article_id": "1", "board_id": "1"}
 
 event: reload
-id: 90b1e6c47a2d03f5-1200431-3b1871dd
+id: r4Tz0mPq8WcY2hJd6LxA1uNs5BgE9vKo3RfI7yDt_aHl0ZeM4pCw8SjU2nGb
 data: {}
 
 """

@@ -21,6 +21,7 @@ from servicekit.rest.fields import parse_id
 from servicekit.rest.identity import Caller, TokenAuthentication
 from servicekit.serving.asgi import Application, Message, Receive, Scope, Send, environ_of, response_start
 
+from board_web.base.server_locks import ServerSlots
 from board_web.shared.live import following
 from board_web.shared.live.api import EVENT_STREAM, LAST_EVENT_ID
 from board_web.shared.live.event_history import Listener, history
@@ -35,6 +36,7 @@ _READ_TIMEOUT_SECONDS = 5.0
 _RETRY_AFTER_SECONDS = 10
 # Reading the policy may call the article service, which must not block the event loop.
 _threads = ThreadPoolExecutor(2, thread_name_prefix="streams of changes")
+_slots = ServerSlots("streams of changes")
 
 
 async def serve(application: Application, scope: Scope, receive: Receive, send: Send) -> None:
@@ -52,23 +54,25 @@ async def serve(application: Application, scope: Scope, receive: Receive, send: 
     if not stream_headers:
         return
     request = Request(WSGIRequest(environ_of(scope, b"")))
-    client = _client_of(request)
-    if sum(listener.client == client for listener in history.listeners) >= STREAMS_PER_CLIENT_MAX:
+    slot = _slots.take(_client_of(request), STREAMS_PER_CLIENT_MAX)
+    if slot is None:
         problem = f"a client may have {STREAMS_PER_CLIENT_MAX} open streams; close one"
         await _refuse(send, HTTPStatus.TOO_MANY_REQUESTS, "throttled", problem)
     elif len(history.listeners) >= STREAMS_MAX:
+        _slots.release(slot)
         problem = f"all {STREAMS_MAX} streams (BOARD_CHANGE_STREAMS) are in use; try later, or poll with Accept: application/json"
         await _refuse(send, HTTPStatus.SERVICE_UNAVAILABLE, "unavailable", problem)
     else:
-        await _Stream(request, Listener(client), send).run(stream_headers, receive)
+        await _Stream(request, slot, send).run(stream_headers, receive)
 
 
 class _Stream:
     """The response to one client."""
 
-    def __init__(self, request: Request, listener: Listener, send: Send) -> None:
+    def __init__(self, request: Request, slot: int, send: Send) -> None:
         self._request = request
-        self._listener = listener
+        self._slot = slot
+        self._listener = Listener()
         self._send = send
         self._article_id = parse_id(request.query_params.get("article_id"))
         self._last_event_id = request.headers.get(LAST_EVENT_ID, "")
@@ -88,12 +92,17 @@ class _Stream:
             await self._send({"type": "http.response.body"})
         finally:
             watching.cancel()
-            history.listeners.discard(self._listener)
+            self._leave()
+
+    def _leave(self) -> None:
+        if self._listener in history.listeners:
+            history.listeners.remove(self._listener)
+            _slots.release(self._slot)
 
     async def _end_on_disconnect(self, receive: Receive) -> None:
         while (await receive())["type"] != "http.disconnect":
             pass
-        history.listeners.discard(self._listener)  # The client may open its next stream at once.
+        self._leave()  # The client may open its next stream at once.
         self._listener.end()
 
     async def _wait(self) -> None:

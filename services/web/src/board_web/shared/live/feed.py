@@ -4,7 +4,8 @@ Updates come from the read-view service, this service's worker and the notificat
 those that follow closely share a message. It is the same for all, except for a member's notification count (badge). Updates
 missed while Valkey is down are not repeated, so all viewers are then disconnected, and they reconnect and reload their page.
 
-This is web's only subscription to changes. It also fills the `event_history`, which programs follow, and invalidates the cache.
+This is web's only subscription to changes. It also fills the `event_history`, which programs follow, invalidates the cache,
+and delivers the messages of `peers`.
 """
 
 import asyncio
@@ -29,10 +30,11 @@ from servicekit.runtime.valkey_async import check_subscription, client_for, rais
 from servicekit.runtime.valkey_errors import is_outage, log_unless_outage
 from servicekit.runtime.valkey_names import CHANGES_CHANNEL, PROJECTION_CHANNEL
 
-from board_web.base.valkey_names import CLUSTER_CHANNEL, VIEWS_CHANNEL
+from board_web.base import peers
+from board_web.base.valkey_names import CLUSTER_CHANNEL, PEERS_CHANNEL, VIEWS_CHANNEL
 from board_web.shared.live.badges import badges, unread_threads
 from board_web.shared.live.changes import Changes
-from board_web.shared.live.event_history import history
+from board_web.shared.live.event_history import EPOCH, history, new_epoch
 
 log = logging.getLogger(__name__)
 SILENCE_SECONDS = 5.0  # How long Valkey may take to accept a connection or a command.
@@ -140,7 +142,7 @@ class Feed:
                     client.pubsub() as subscription,
                     asyncio.TaskGroup() as tasks,  # The failure of any task ends the subscription.
                 ):
-                    await subscription.subscribe(CHANGES_CHANNEL, UNSEEN_COUNTS, UNREAD_THREADS, *CHANNELS)
+                    await subscription.subscribe(CHANGES_CHANNEL, PEERS_CHANNEL, UNSEEN_COUNTS, UNREAD_THREADS, *CHANNELS)
                     if settings.VALKEY_URL.startswith(SENTINEL_SCHEMES):
                         tasks.create_task(_watch_primary(subscription))
                     await self._follow(subscription, tasks)
@@ -185,6 +187,8 @@ class Feed:
     def _on_message(self, channel: str, data: bytes) -> None:
         if channel == CHANGES_CHANNEL:
             self._on_groups(change_feed.decode(data))
+        elif channel == PEERS_CHANNEL:
+            peers.deliver(data)
         elif channel == UNREAD_THREADS:
             unread_threads.apply(data)  # Which posts a member has unread notifications about.
         elif channel == UNSEEN_COUNTS:
@@ -197,8 +201,11 @@ class Feed:
         # Load the counts after subscribing, so that no change is missed in between.
         await badges.load()
         await unread_threads.load()
-        self._restart_histories()
+        history.restart()
+        self._restart_pages()
         self.end()
+        async with client_for(settings.VALKEY_URL, SILENCE_SECONDS) as client:
+            await client.publish(PEERS_CHANNEL, peers.encode(EPOCH, new_epoch()))
 
     async def _stop_probing(self) -> None:
         if (probing := self._probing) is not None:
@@ -210,7 +217,8 @@ class Feed:
         if self._cache is not None:
             self._cache.invalidate(groups)
         if _REBUILT in groups:  # The new projection may have events that were never announced.
-            self._restart_histories()
+            history.restart_with_peers()
+            self._restart_pages()
         elif change_feed.EVERYTHING in groups:  # The reading policy has changed. All services know it after RENEW_SECONDS.
             asyncio.get_running_loop().call_later(RENEW_SECONDS, self._reload_pages)
 
@@ -220,11 +228,10 @@ class Feed:
         for viewer in self._viewers:
             viewer.send(self._message(None))
 
-    def _restart_histories(self) -> None:
-        """Make all who follow changes reload. Viewers are disconnected, and learn that when they reconnect."""
+    def _restart_pages(self) -> None:
+        """Make all open pages reload. Viewers are disconnected, and learn that when they reconnect."""
         self._changes = Changes(time.monotonic())
         self._unsent.clear()
-        history.restart()
         for viewer in self._viewers:
             viewer.end()
 

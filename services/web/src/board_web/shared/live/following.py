@@ -1,22 +1,29 @@
 """Decides which events of the history a client of `GET /v1/changes` gets, and whether it has to reload.
 
-An event's id has a position in the history, and a checksum of what its reader could read. When that changes, posts have appeared
-or disappeared without an event for this reader, who must therefore reload.
+An event's id is an encrypted position in the history, because the gaps in a plain count would reveal how much happens on private
+boards. It is valid only for what its reader could read. When that changes, posts have appeared or disappeared without an event
+for this reader, who must therefore reload.
 """
 
-import re
-import zlib
+import secrets
+import struct
+from base64 import urlsafe_b64decode, urlsafe_b64encode
 from dataclasses import dataclass
+from functools import cache
 
 from board_rules.reading.lease import lease
 from board_rules.reading.policy import Scope, audience_of
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from django.utils.crypto import salted_hmac
 from rest_framework.exceptions import NotAuthenticated
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import NotFound
 
 from board_web.shared.live.event_history import Position, history
 
-_EVENT_ID = re.compile(r"(?P<epoch>[0-9a-f]+)-(?P<microseconds>[0-9]{1,19})-[0-9a-f]+")
+_POSITION = struct.Struct(">QQ")
+_NONCE_BYTES = 13  # With the position and the tag, an id has 45 bytes, which need no padding in Base64.
 
 
 @dataclass(frozen=True)
@@ -55,15 +62,22 @@ def read(scope: Scope, article_id: int | None, last_event_id: str) -> Batch:
     return Batch(changes, _event_id(present, scope))
 
 
+@cache
+def _cipher() -> AESGCM:
+    return AESGCM(salted_hmac("event id", "", algorithm="sha256").digest())
+
+
 def _event_id(position: Position, scope: Scope) -> str:
-    scope_checksum = zlib.crc32(scope.cache_key.encode())
-    return f"{position.epoch}-{position.microseconds}-{scope_checksum:x}"
+    nonce = secrets.token_bytes(_NONCE_BYTES)
+    encrypted = _cipher().encrypt(nonce, _POSITION.pack(*position), scope.cache_key.encode())
+    return urlsafe_b64encode(nonce + encrypted).decode()
 
 
 def _position_in(event_id: str, scope: Scope) -> Position | None:
     """Return the position of an event, or None if its id is malformed or was made for another scope."""
-    parts = _EVENT_ID.fullmatch(event_id)
-    if parts is None:
+    try:
+        data = urlsafe_b64decode(event_id)
+        packed = _cipher().decrypt(data[:_NONCE_BYTES], data[_NONCE_BYTES:], scope.cache_key.encode())
+    except (ValueError, InvalidTag):
         return None
-    position = Position(parts["epoch"], int(parts["microseconds"]))
-    return position if _event_id(position, scope) == event_id else None
+    return Position(*_POSITION.unpack(packed))
