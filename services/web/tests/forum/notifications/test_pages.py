@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from board_services import BoardServices
+from board_web.accounts.models import User
 from board_web.forum.notifications import blocks, service
 from board_web.forum.notifications.models import ChangedBlocks
 from django.conf import settings
@@ -51,6 +52,20 @@ def test_a_block_takes_effect_at_once_and_the_service_is_told_later(join: Join, 
     monkeypatch.setattr(service, "blocks_set", lambda user, ids: sent.append((str(user.id), ids)))
     assert blocks.send_all() and blocks.send_all()
     assert sent == [(minji.id, [jun.id])]
+
+
+def test_a_list_that_may_have_overwritten_a_newer_one_is_sent_again(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
+    minji, jun = join("minji"), join("jun")
+    arrived: list[list[str]] = []
+
+    def arrive_after_a_newer_list(user: User, ids: list[str]) -> None:
+        monkeypatch.setattr(service, "blocks_set", lambda user, ids: arrived.append(ids))
+        minji.post("/u/jun/block", "/u/jun", blocked="1")
+        arrived.append(ids)
+
+    monkeypatch.setattr(service, "blocks_set", arrive_after_a_newer_list)
+    blocks.send(User.objects.get(id=minji.id))
+    assert blocks.send_all() and arrived == [[jun.id], [], [jun.id]]
 
 
 def test_data_download_has_the_visits_and_names_what_is_missing(join: Join, services: BoardServices) -> None:

@@ -4,12 +4,12 @@ A change is acknowledged only after it is stored, and storing it again is harmle
 """
 
 import logging
-import threading
 
 from django.db import transaction
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
+from board_web.base.server_locks import ServerLock
 from board_web.forum.moderation import blocks
 from board_web.forum.notifications import service
 from board_web.forum.notifications.models import ChangedBlocks
@@ -18,7 +18,7 @@ from board_web.shared.clients.board import Json
 log = logging.getLogger(__name__)
 _LOCK_TIMEOUT_SECONDS = 2.0
 # Batches are collected one at a time, or a change could be stored a second time after the member has undone it.
-_collecting = threading.Lock()
+_collecting = ServerLock("block collector")
 
 
 def collect(user: User | None = None) -> bool:

@@ -24,8 +24,6 @@ from board_web.shared.clients.http import Refused
 log = logging.getLogger(__name__)
 RETRY_SECONDS = 2.0
 _POLL_SECONDS = 60.0  # Changes may appear after the start, from a restored backup or during a rolling upgrade.
-# Lists are sent one at a time, or an older one could arrive last.
-_sending = threading.Lock()
 _has_failed = threading.Event()  # Wakes up the retry thread.
 
 
@@ -46,14 +44,14 @@ def changing(user: User) -> Iterator[None]:
 
 def send(user: User) -> None:
     """Send the member's list and clear their pending changes. Raises Refused or Unavailable if that fails."""
-    if not _sending.acquire(timeout=RETRY_SECONDS):
-        raise Unavailable("the notification service is slow to take blocks")
-    try:
-        noted = list(ChangedBlocks.objects.filter(user=user).values_list("id", flat=True))  # Later changes stay pending.
-        service.blocks_set(user, sorted(ids_blocked_by(user)))
-        ChangedBlocks.objects.filter(id__in=long_list(noted)).delete()
-    finally:
-        _sending.release()
+    noted = list(ChangedBlocks.objects.filter(user=user).values_list("id", flat=True))  # Later changes stay pending.
+    sent_ids = ids_blocked_by(user)
+    service.blocks_set(user, sorted(sent_ids))
+    ChangedBlocks.objects.filter(id__in=long_list(noted)).delete()
+    # Another thread or process may have sent a newer list meanwhile, which this one has overwritten.
+    if ids_blocked_by(user) != sent_ids:
+        ChangedBlocks.mark(user)
+        _has_failed.set()
 
 
 def send_all() -> bool:
