@@ -16,7 +16,7 @@ from board_web.accounts.models import User
 from board_web.club.personal.leaving import account_delete
 from board_web.forum.pages import new_comments
 from board_web.forum.visits.models import Visit
-from board_web.forum.visits.recording import visits
+from board_web.forum.visits.recording import Seen, Visits, visits
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from page_visitor import Visitor
@@ -246,3 +246,15 @@ def test_a_visit_stores_a_bounded_number_of_comments(
     minji.get(f"/a/{post}")
     visits.write()
     assert Visit.objects.get().later_ids == "" and marks(minji) == ["1"]
+
+
+def test_a_later_visit_through_another_process_replaces_a_buffered_one_and_is_exported(join: Join) -> None:
+    member_id, here = int(join("minji").id), Visits()
+    earlier, later = Seen(1, "2026-03-01T09:00:00.000Z"), Seen(2, "2026-03-01T10:00:00.000Z")
+    here.note(member_id, 7, earlier)
+    for article_id in (7, 8):
+        here._on_announced(member_id, article_id, list(later))
+    here.write()
+    assert list(Visit.objects.values_list("article_id", "until")) == [(7, later.until)]
+    here.write_all_of(member_id)
+    assert Visit.objects.count() == 2

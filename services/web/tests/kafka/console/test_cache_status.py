@@ -1,4 +1,4 @@
-"""Tests of the card on the console's front page that shows this process's response cache."""
+"""Tests of the card on the console's front page that shows web's response cache."""
 
 import re
 import time

@@ -17,7 +17,7 @@ from board_web.forum.mail import subscriptions
 from board_web.forum.mail.models import ConfirmationMail
 from board_web.forum.notifications import block_collector, blocks
 from board_web.forum.notifications.models import ChangedBlocks
-from board_web.forum.visits.recording import Visits
+from board_web.forum.visits.recording import Seen, Visits
 from board_web.kafka.console import outboxes
 from board_web.shared.live import badges, stream
 from django.contrib.sessions.models import Session
@@ -66,7 +66,7 @@ def test_unreadable_revocations_are_an_error(monkeypatch, caplog) -> None:
 def test_visits_that_cannot_be_stored_are_an_error_and_stay(monkeypatch, caplog) -> None:
     monkeypatch.setattr("board_web.forum.visits.recording._write", query_missing_table)
     visits = Visits()
-    visits.note(1, 2, seen := Mock())
+    visits.note(1, 2, seen := Seen(0, "2026-03-01T09:00:00.000Z"))
     visits.write()
     assert "visits are not stored" in errors_with_traceback(caplog.records) and visits.waiting(1, {2}) == {2: seen}
 

@@ -219,7 +219,7 @@ def _blocks(user: User) -> Iterator[Json]:
 
 def _visits(user: User) -> Iterator[Json]:
     """Yield the threads that the user has opened, with the time of the newest comment that they saw."""
-    visits.write()  # Stores the visits that are still buffered in memory.
+    visits.write_all_of(user.id)  # Stores the visits that are still buffered in memory.
     for visit in Visit.objects.filter(user=user).order_by("article_id").iterator():
         line = {"article_id": str(visit.article_id), "comment_count": visit.comment_count, "seen_until": visit.until}
         yield line | ({"later_comment_ids": visit.later_ids.split()} if visit.later_ids else {})

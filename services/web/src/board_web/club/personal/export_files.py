@@ -35,7 +35,7 @@ ID_LENGTH = 32  # Of a task's id in hexadecimal.
 
 def request(user: User) -> None:
     """Start an export that replaces the last one, unless one is in progress. Raises limits.TooMany at the rate limit."""
-    visits.write()  # Stores the record of threads read, which this process buffers in memory, so that the task can export it.
+    visits.write_all_of(user.id)  # The task finds the record of threads read only in the database.
     with unit_of_work():
         # The row lock serializes concurrent requests.
         user_exists = User.objects.select_for_update().filter(id=user.id).exists()

@@ -15,14 +15,16 @@ from django.utils.http import http_date
 from django.utils.translation import get_language
 from django.views.decorators.http import require_safe
 
+from board_web.base import peers
 from board_web.forum.pages.guest_pages import View, cached_for_guests
 
 # What XML 1.0 cannot hold, not even as a reference (section 2.2).
 _NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 DATED_MAX = 256  # The most documents whose Last-Modified time is remembered.
 # Maps path and language to the hash of the last response, and the time at which it first appeared.
-_dates = LRUCache[tuple[str, str | None], tuple[bytes, int]](DATED_MAX)
+_dates = LRUCache[tuple[str, str | None], tuple[str, int]](DATED_MAX)
 _lock = threading.Lock()
+_DATE = "document date"
 
 
 def add(parent: Element, name: str, text: str | None = None, **attributes: str) -> Element:
@@ -58,14 +60,25 @@ def document(media_type: str) -> Callable[[View], View]:
 
 
 def _last_modified(path: str, content: bytes) -> int | None:
-    """Return when this process first served this content. The newest post's time would not reflect a deleted post."""
-    key, digest = (path, get_language()), hashlib.sha256(content).digest()
+    """Return when web first served this content. The newest post's time would not reflect a deleted post."""
+    key, digest = (path, get_language()), hashlib.sha256(content).hexdigest()
     with _lock:
-        known, since = _dates.get(key, (b"", 0))
-        if digest != known:
-            before, since = since, int(time.time())
-            # Last-Modified has whole seconds, so a second change within one second gets only an ETag.
-            if since <= before:
-                return None
-            _dates[key] = digest, since
+        known, before = _dates.get(key, ("", 0))
+        if digest == known:
+            return before
+        since = int(time.time())
+        # Last-Modified has whole seconds, so a second change within one second gets only an ETag.
+        if since <= before:
+            return None
+        _dates[key] = digest, since
+    # A process that has not served this content would otherwise keep its old date when a deletion brings the old content back.
+    peers.send(_DATE, *key, digest, since)
     return since
+
+
+def _on_date(path: str, language: str | None, digest: str, since: int) -> None:
+    with _lock:
+        _dates[path, language] = digest, since
+
+
+peers.subscribe(_DATE, _on_date)

@@ -1,14 +1,16 @@
 """Records how far members have read each post's comments. Visits are buffered in memory, and a background thread writes them.
 
-Pages also read the buffer. A killed process loses the visits of its last second, whose comments then appear as new again.
+Pages also read the buffer, and the other processes are told of each visit, because the member's next request may reach one of
+them. A killed process loses the visits of its last second, whose comments then appear as new again.
 """
 
 import logging
 import threading
 import time
 from datetime import timedelta
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from cachetools import TTLCache
 from django.db import Error, connection, transaction
 from django.utils import timezone
 from servicekit.db.pruning import Pruning
@@ -16,6 +18,7 @@ from servicekit.db.sqlite_lock import write_lock
 from servicekit.runtime.outages import log_failure
 
 from board_web.accounts.models import User
+from board_web.base import peers
 from board_web.forum.visits.models import Visit
 
 log = logging.getLogger(__name__)
@@ -23,6 +26,8 @@ RETENTION = timedelta(days=180)  # After this long without a visit, a post count
 WAITING_MAX = 10_000  # The size of the buffer. Further visits are dropped.
 # The pause between writes, which batches visits.
 PAUSE_SECONDS = 1.0
+ANNOUNCED_SECONDS = 15.0  # By then, the process that has announced a visit has written it.
+_VISIT = "visit"
 
 
 class Seen(NamedTuple):
@@ -40,22 +45,40 @@ class Visits:
         self._changed = threading.Condition()
         self._writing = threading.Lock()
         self._waiting: dict[tuple[int, int], Seen] = {}  # The buffer, by user id and article id.
+        self._announced = TTLCache[tuple[int, int], Seen](WAITING_MAX, ANNOUNCED_SECONDS)  # The recent visits of all processes.
         self._pruning = Pruning(RETENTION, {Visit: "noted_at"})
 
     def note(self, user_id: int, article_id: int, seen: Seen) -> None:
         with self._changed:
-            if len(self._waiting) < WAITING_MAX:
-                self._waiting[user_id, article_id] = seen
-                self._changed.notify()
+            self._announced.pop((user_id, article_id), None)
+            if len(self._waiting) >= WAITING_MAX:
+                return
+            self._waiting[user_id, article_id] = seen
+            self._changed.notify()
+        peers.send(_VISIT, user_id, article_id, seen)
+
+    def _on_announced(self, user_id: int, article_id: int, fields: list[Any]) -> None:
+        key, seen = (user_id, article_id), Seen(*fields)
+        with self._changed:
+            self._announced[key] = seen
+            if key in self._waiting:  # This process must not overwrite the visit with its earlier one.
+                self._waiting[key] = seen
 
     def waiting(self, user_id: int, article_ids: set[int]) -> dict[int, Seen]:
         """Return the buffered visits. Call this before querying the table, because stored visits leave the buffer."""
-        with self._changed:
+        with self._changed, self._announced.timer:  # The timer freezes the cache's clock.
             return {
-                article_id: self._waiting[user_id, article_id]
+                article_id: buffer[user_id, article_id]
+                for buffer in (self._announced, self._waiting)
                 for article_id in article_ids
-                if (user_id, article_id) in self._waiting
+                if (user_id, article_id) in buffer
             }
+
+    def write_all_of(self, user_id: int) -> None:
+        """Like `write`, but also write this member's visits that other processes may still be buffering."""
+        with self._changed, self._announced.timer:
+            self._waiting = {key: seen for key, seen in self._announced.items() if key[0] == user_id} | self._waiting
+        self.write()
 
     def write(self) -> None:
         """Write the buffered visits. After a database error they stay in the buffer."""
@@ -74,7 +97,8 @@ class Visits:
                 self._waiting = dict(self._waiting.items() - taken.items())  # Keeps what has changed meanwhile.
 
     def follow(self) -> None:
-        """Start the thread that writes visits as they arrive."""
+        """Start the thread that writes visits as they arrive, and listen to those of other processes."""
+        peers.subscribe(_VISIT, self._on_announced)
         threading.Thread(target=self._run, name="visits", daemon=True).start()
 
     def _run(self) -> None:

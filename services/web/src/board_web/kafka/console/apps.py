@@ -31,9 +31,16 @@ def forget_decisions(began: datetime) -> None:
     erasing.forget_decisions(began)
 
 
+def follow_cache_status() -> None:
+    from board_web.kafka.console import cache_status
+
+    cache_status.follow()
+
+
 class ConsoleConfig(ServiceConfig):
     name = "board_web.kafka.console"
     label = "console"
     worker_components = (make_sampler,)  # Run by the background worker: polls the cluster.
+    beside_pages = (follow_cache_status,)  # Run by each process of web.
     metric_sources = (("groups", group_metrics),)  # Called at each Prometheus scrape.
     after_purge = (forget_decisions,)  # Run by `manage.py purge`, which erases deleted data.
