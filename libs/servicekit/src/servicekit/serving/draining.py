@@ -1,6 +1,7 @@
 """Uvicorn's server, with a shutdown that lets clients move to another replica without a failed request."""
 
 import asyncio
+import signal
 import socket
 import time
 from collections.abc import Callable
@@ -18,8 +19,19 @@ class DrainingServer(uvicorn.Server):
 
     def __init__(self, config: uvicorn.Config, tick_seconds: float) -> None:
         super().__init__(config)
+        self.on_stop: Callable[[], None] = lambda: None  # It is called when the shutdown begins.
         self._tick_seconds = tick_seconds
         self._on_exit: Callable[[], object] = lambda: None
+
+    def handle_stop_signals(self) -> None:
+        """Make SIGTERM and SIGINT end `run` in an orderly way, even if they come before it."""
+
+        def end(number: int, frame: FrameType | None) -> None:
+            self.should_exit = True
+
+        # Uvicorn has handlers of its own while it runs, and hands the signal to these afterwards.
+        signal.signal(signal.SIGTERM, end)
+        signal.signal(signal.SIGINT, end)
 
     async def main_loop(self) -> None:
         """Sleep until a stop signal sets an asyncio event. Uvicorn's own loop polls for the signal ten times a second."""
@@ -35,6 +47,7 @@ class DrainingServer(uvicorn.Server):
         self._on_exit()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        self.on_stop()
         await self.drain()
         await super().shutdown(sockets)
 

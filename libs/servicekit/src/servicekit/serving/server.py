@@ -4,12 +4,10 @@ import asyncio
 import gc
 import logging
 import os
-import signal
 import socket
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from types import FrameType
 from typing import Any
 
 import uvicorn
@@ -62,12 +60,7 @@ class _Protocol(BoundedHeadProtocol):
 
 
 class _Server(DrainingServer):
-    def __init__(self, config: uvicorn.Config, on_stop: Callable[[], None]) -> None:
-        super().__init__(config, WEB_IDLE_SECONDS)
-        self._on_stop = on_stop
-
     async def drain(self) -> None:
-        self._on_stop()
         await super().drain()
         asyncio.get_running_loop().call_later(STOP_TIMEOUT_SECONDS, self._abort_connections)
 
@@ -80,22 +73,25 @@ class _Server(DrainingServer):
 def serve_web(host: str, port: int) -> None:
     """Serve the Django application in this process until SIGTERM or SIGINT; requests that have begun are finished."""
     debug_mode.check_server(host)
-    application = load_application()
+    server = load_server()
     with bound_sockets(host, port) as sockets:
-        serve(application, sockets)
+        server.handle_stop_signals()
+        log_address(sockets)
+        server.run(sockets)
 
 
-def load_application() -> headers.Application:
+def load_server() -> DrainingServer:
     """Import the service's WSGI application, load the revoked tokens, and call the SERVER_HOOKS."""
     # A service may have no `wsgi.py`, or one with Django's plain application.
     application = prepared(import_string(settings.WSGI_APPLICATION)) if settings.WSGI_APPLICATION else get_wsgi_application()
     startup.start()
-    return application
+    gc.set_threshold(GC_THRESHOLD)
+    return _Server(_config(application), WEB_IDLE_SECONDS)
 
 
 @contextmanager
 def bound_sockets(host: str, port: int) -> Iterator[list[socket.socket]]:
-    """Yield a socket for each address of the host. They refuse connections until `serve` is called. Raises CannotListen."""
+    """Yield a socket for each address of the host. They refuse connections until a server runs. Raises CannotListen."""
     with ExitStack() as stack:
         sockets = []
         with bound(host, port):
@@ -114,26 +110,8 @@ def bound_sockets(host: str, port: int) -> Iterator[list[socket.socket]]:
         yield sockets
 
 
-def serve(
-    application: headers.Application,
-    sockets: list[socket.socket],
-    *,
-    on_start: Callable[[], None] = lambda: None,
-    on_stop: Callable[[], None] = lambda: None,
-) -> None:
-    """Serve until SIGTERM or SIGINT. `on_start` is called once those are handled, and `on_stop` when one has come."""
-    server = _Server(_config(application), on_stop)
-
-    def end(number: int, frame: FrameType | None) -> None:
-        server.should_exit = True
-
-    # Uvicorn has handlers of its own while it runs, and hands the signal to these afterwards.
-    signal.signal(signal.SIGTERM, end)
-    signal.signal(signal.SIGINT, end)
-    gc.set_threshold(GC_THRESHOLD)
-    on_start()
+def log_address(sockets: list[socket.socket]) -> None:
     log.info("%s serves http://%s:%d", service_name(), *sockets[0].getsockname()[:2])
-    server.run(sockets)
 
 
 def _config(application: headers.Application) -> uvicorn.Config:
