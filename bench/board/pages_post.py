@@ -40,7 +40,7 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
         figures: Figures = {}
         for reader, session in readers.items():
             livez, cost = (
-                request_cpu_ms([board.pid("web")], readers["a guest"], f"{web}/livez"),
+                request_cpu_ms(process_trees([board.pid("web")]), readers["a guest"], f"{web}/livez"),
                 request_cpu_ms(pids, session, address),
             )
             figures |= {ROW.format(reader=reader, unit="x /livez"): cost / livez, ROW.format(reader=reader, unit="ms"): cost}

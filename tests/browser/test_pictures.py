@@ -12,6 +12,7 @@ import re
 from pathlib import Path
 from urllib.parse import unquote
 
+import psutil
 import pytest
 import requests
 from browser.conftest import NewVisitor
@@ -78,8 +79,10 @@ def test_photo_is_uploaded_by_chooser_paste_and_drop(visitor: NewVisitor, board:
     expect(text).to_have_value("남는 글")
     assert ["status of 400" in line for line in user.complaints] == [True]
     user.complaints.clear()
-    # The web process never loads the image decoder.
-    assert "/PIL/" not in Path(f"/proc/{board.pid('web')}/maps").read_text("utf-8")
+    # No process of web's server loads the image decoder.
+    first = psutil.Process(board.pid("web"))
+    for process in (first, *(child for child in first.children() if child.cmdline() == first.cmdline())):
+        assert "/PIL/" not in Path(f"/proc/{process.pid}/maps").read_text("utf-8")
 
 
 class SlowUploader:

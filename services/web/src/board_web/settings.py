@@ -149,7 +149,7 @@ LANGUAGE_COOKIE_NAME = "language"
 TIME_ZONE = BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ZONE_IS_FIXED = bool(os.environ.get("BOARD_ZONE"))
 
-# Each web process collects its static files into a temporary directory at startup, and removes it on exit.
+# The server collects its static files into a temporary directory at startup, and removes it on exit.
 STATIC_URL = "/static/"
 STATIC_ROOT = Path(tempfile.gettempdir()) / f"board-web-{secrets.token_hex(8)}"
 _uploads = environment.text("BOARD_UPLOADS", "uploads")

@@ -38,6 +38,12 @@ class WebApplication:
             layers = await self.start()
             await layers.application(scope, receive, send)
 
+    def preload(self) -> None:
+        """Do the part of `prepare` that forked processes can share. Django must be set up."""
+        from board_web.server.layers import preload  # noqa: PLC0415 - it imports models
+
+        preload()
+
     def prepare(self) -> "Layers":
         """Set up Django and build the layers, once. This blocks, so it must not run in the event loop."""
         with self._lock:

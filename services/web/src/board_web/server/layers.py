@@ -3,11 +3,10 @@
 They are ASGI because open event streams (`shared.live`) must not hold a thread each. The views themselves are synchronous.
 """
 
-import shutil
-
 from django.conf import settings
-from django.core.management import call_command
 from django.core.wsgi import get_wsgi_application
+from django.urls import get_resolver
+from django.utils import translation
 from servestatic import ServeStaticASGI
 from servicekit.db.pooled import use_pools
 from servicekit.rest import headers
@@ -26,6 +25,7 @@ from board_web.gateway.routing.forwarding import Gateway
 from board_web.server.catching_up import CatchUp
 from board_web.server.cors import CrossOrigin
 from board_web.server.debug_guard import RefuseProxies
+from board_web.server.static_files import static_files
 from board_web.shared.live.feed import Feed
 from board_web.shared.live.pages import Pages
 from board_web.shared.live.presence import Presence
@@ -44,9 +44,7 @@ class Layers:
     def __init__(self) -> None:
         """Collect the static files and call the SERVER_HOOKS. This blocks, and exits the process if a setting is wrong."""
         use_pools()
-        if not settings.DEBUG:  # In debug mode, `pages.source_files` serves them.
-            # DRF's static files are for its browsable API, which is turned off.
-            call_command("collectstatic", interactive=False, verbosity=0, ignore_patterns=["rest_framework"])
+        static_files.collect()
         views = headers.bounded(get_wsgi_application())  # Rejects overlong headers.
         startup.start()
         revoking.load_if_unknown()
@@ -69,7 +67,15 @@ class Layers:
             self.application = ProxyHeadersMiddleware(self.application, settings.PROXIES)  # type: ignore[assignment]
 
 
+def preload() -> None:
+    """Load what all processes need, so that a fork shares the memory. This starts no thread, and opens no connection."""
+    static_files.collect()
+    get_wsgi_application()  # Imports the middleware.
+    with translation.override(settings.LANGUAGE_CODE):  # Compiles the translations.
+        get_resolver().reverse_dict  # noqa: B018 - it imports the views, and compiles their routes
+
+
 def clean_up() -> None:
     """Store the visits that are still buffered, and delete the collected static files."""
     visits.write()
-    shutil.rmtree(settings.STATIC_ROOT, ignore_errors=True)
+    static_files.remove()

@@ -1,27 +1,15 @@
 """`manage.py web --host HOST --port PORT`: serve the application of `board_web.asgi` until the process is stopped."""
 
-from typing import Any
+from servicekit.service.management.commands import web
 
-from django.core.management.base import BaseCommand, CommandError, CommandParser
-from servicekit.db.pooled import use_pools
-from servicekit.telemetry.process import observed
-from servicekit.worker.processes import CannotListen, port_number
-
-from board_web.server.process import serve
+from board_web.server import process
 
 
-class Command(BaseCommand):
+class Command(web.Command):
     help = "Serve the pages and the REST API of accounts."
-    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
-    def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("--host", default="127.0.0.1")
-        parser.add_argument("--port", type=port_number, required=True)
+    def serve(self, host: str, port: int) -> None:
+        process.serve(host, port)
 
-    def handle(self, *args: Any, **options: Any) -> None:
-        use_pools()  # The metrics' thread uses the database too, and starts before the application is loaded.
-        try:
-            with observed("server"):  # Metrics and tracing.
-                serve(options["host"], options["port"])
-        except CannotListen as error:
-            raise CommandError(str(error)) from error
+    def serve_in_processes(self, host: str, port: int, count: int) -> None:
+        process.serve_in_processes(host, port, count)
