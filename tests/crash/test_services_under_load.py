@@ -1,4 +1,4 @@
-"""Kills brokers, Valkey and consumers of a board under load. The board must recover by itself, losing and duplicating nothing.
+"""Kills brokers, Valkey, web and consumers of a board under load. It must recover by itself, losing and duplicating nothing.
 
 The board's supervisor restarts every process that dies. `./board load` simulates users, and records each acknowledged write in a
 ledger. `./board verify` also checks the ledger. `wait_for_groups` returns the consumer groups that still lag.
@@ -7,21 +7,27 @@ ledger. `./board verify` also checks the ledger. `wait_for_groups` returns the c
 import os
 import signal
 import subprocess
+import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 
+import log_guard
+import psutil
 import pytest
+import requests
 from board_cli.running.clients.groups import wait_for_groups
 from board_cli.sample.ledger import read_ledgers
 from board_cli.services import GROUPS, SERVICES
-from expected_outages import expect_broker_outage, expect_service_outage, expect_valkey_outage
+from expected_outages import expect_broker_outage, expect_outage, expect_service_outage, expect_valkey_outage
 from redis import Redis
-from running_board import COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board
+from running_board import AUTHOR, COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, embedded_board
 from waiting import TIMEOUT_SECONDS, wait_until
 
 # An upper bound. The test stops the load long before.
 LOAD_SECONDS, RATE = 600, 40
+POSTERS = 4
 
 
 @pytest.fixture(scope="module")
@@ -93,6 +99,64 @@ def test_board_recovers_when_valkey_is_killed(board: EmbeddedBoard) -> None:
         board.kill("valkey")
     assert_recovered(board)
     assert board.processes()["valkey"]["restarts"] > 0
+
+
+@pytest.mark.parametrize("victim", ["the first process", "a child"])
+def test_board_recovers_when_one_process_of_web_is_killed(board: EmbeddedBoard, victim: str) -> None:
+    first = psutil.Process(board.pid("web"))
+    processes = [first, *first.children()]
+    if len(processes) == 1:
+        pytest.skip("web has several processes only with several cores, on Linux")
+    restarts = board.processes()["web"]["restarts"]
+    expect_outage("web")
+    log_guard.expect("supervisor", r"^board: web died \(exit status 1\)")
+    log_guard.expect("web", r"the server's process \d+ has ended with the status -9")
+    with posting_through_web(board) as acknowledged_ids:
+        processes[0 if victim == "the first process" else -1].kill()
+        wait_until(lambda: all(map(has_ended, processes)), "all of web's processes to end")
+        wait_until(lambda: board.processes()["web"]["restarts"] > restarts, "the supervisor to notice")
+        board.wait_ready()
+    assert board.processes()["web"]["restarts"] == restarts + 1  # The first new start has found the port free.
+    assert len(psutil.Process(board.pid("web")).children()) == len(processes) - 1
+    assert [id_ for id_ in acknowledged_ids if not board.call("article", "GET", f"articles/{id_}").ok] == []
+    assert_recovered(board)
+
+
+@contextmanager
+def posting_through_web(board: EmbeddedBoard) -> Iterator[list[str]]:
+    """Post before, during and after the block, and yield the ids of the acknowledged posts. `load` would bypass web."""
+    ids: list[str] = []
+    stop = threading.Event()
+
+    def keep_posting() -> None:
+        while not stop.wait(POSTERS / RATE):
+            with suppress(requests.RequestException):
+                answer = board.call("web", "POST", "articles", {"board_id": "1", "title": "Through web", "content": "A text"})
+                if answer.ok:
+                    ids.append(answer.json()["id"])
+
+    def wait_for_more_posts() -> None:
+        before = len(ids)
+        wait_until(lambda: len(ids) > before + 20, "posts through web")
+
+    board.person(AUTHOR)
+    with ThreadPoolExecutor(POSTERS) as threads:
+        posters = [threads.submit(keep_posting) for _ in range(POSTERS)]
+        try:
+            wait_for_more_posts()
+            yield ids
+            wait_for_more_posts()
+        finally:
+            stop.set()
+    for poster in posters:
+        poster.result()
+
+
+def has_ended(process: psutil.Process) -> bool:
+    try:
+        return process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
 
 
 def test_projections_are_rebuilt_when_valkey_is_flushed(board: EmbeddedBoard) -> None:
