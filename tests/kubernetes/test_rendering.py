@@ -172,7 +172,9 @@ def test_a_service_accepts_its_own_names_and_its_probes_but_no_other_host(name: 
         ("services.web.autoscaling.maxReplicas=40", "407 connections: raise postgresql.maxConnections"),
         ("env.BOARD_DB_POOL_SIZE=100", "2215 connections"),
         ("services.web.env.BOARD_DB_POOL_SIZE=100", "679 connections"),
-        ("env.BOARD_SERVER_PROCESSES=article=32", "351 connections"),
+        ("env.BOARD_SERVER_PROCESSES=article=32", "367 connections"),  # Web then has its default of two processes.
+        ("services.article.env.BOARD_SERVER_PROCESSES=article=32", "351 connections"),
+        ("env.BOARD_SERVER_PROCESSES=web=16", "343 connections"),
         ("env.BOARD_DB_POOL_SIZE=many", "must be a whole number from 1 to 100"),
         ("env.VALKEY_URL=redis://other", "sets VALKEY_URL itself.*use valkey.external.existingSecret"),
         ("services.search.env.DATABASE_URL=postgresql://other", "sets DATABASE_URL itself.*use postgresql.external"),
@@ -183,6 +185,11 @@ def test_a_service_accepts_its_own_names_and_its_probes_but_no_other_host(name: 
 def test_bad_values_are_refused(value: str, message: str) -> None:
     with pytest.raises(AssertionError, match=f"(?s)Error: .*{message}"):
         objects(f"--set={value}")
+
+
+@pytest.mark.parametrize(("options", "value"), [((), "web=1"), (("--set=env.BOARD_SERVER_PROCESSES=web=3",), "web=3")])
+def test_a_pod_of_web_has_one_process_unless_a_value_says_otherwise(options: tuple[str, ...], value: str) -> None:
+    assert variables(pods(*options)["web"])["BOARD_SERVER_PROCESSES"] == value
 
 
 @pytest.mark.parametrize(("options", "data"), [((), "/data"), ((EXTERNAL,), None)])

@@ -33,9 +33,9 @@
     {{- if not (regexMatch "^0*([1-9][0-9]?|100)$" $size) }}
       {{- fail (printf "BOARD_DB_POOL_SIZE of %s is %q, but must be a whole number from 1 to 100" $name $size) }}
     {{- end }}
-    {{- /* Each process of a server has a pool of its own. */}}
-    {{- $entry := include "board.variable" (list $ $name "BOARD_SERVER_PROCESSES" "") | regexFind (printf "(^|[, ])%s=[0-9]+" $name) }}
-    {{- $web = mul $web (regexFind "[0-9]+$" $entry | default "1" | atoi) }}
+    {{- /* Each process of a server has a pool of its own. Web has up to two, if a value replaces the chart's entry. */}}
+    {{- $entry := include "board.variable" (list $ $name "BOARD_SERVER_PROCESSES" "web=1") | regexFind (printf "(^|[, ])%s=[0-9]+" $name) }}
+    {{- $web = mul $web (regexFind "[0-9]+$" $entry | default (eq $name "web" | ternary "2" "1") | atoi) }}
     {{- /* During an upgrade old and new pods overlap. */}}
     {{- $connections = add $connections (mul 2 (add $web $workers (empty $service.jobs | ternary 0 1)) (atoi $size)) }}
   {{- end }}

@@ -17,8 +17,10 @@ spec:
 {{- $autoscaling := get (dict "web" $service.autoscaling "worker" $service.workerAutoscaling) $role }}
 {{- $resources := $isWeb | ternary ($service.resources | default $.Values.resources) ($service.workerResources | default $.Values.workerResources) }}
 {{- $defaults := dict "BOARD_METRICS" ":9100" "BOARD_DRAIN_SECONDS" ($isWeb | ternary 10 "") }}
-{{- /* For the page about the board's health. */}}
 {{- if eq $component "web" }}
+  {{- /* Web grows by replicas here, and the requests of memory are those of one process. */}}
+  {{- $defaults = set $defaults "BOARD_SERVER_PROCESSES" "web=1" }}
+  {{- /* For the page about the board's health. */}}
   {{- $defaults = merge $defaults (dict "BOARD_IN_KUBERNETES" $.Release.Name "BOARD_DATA" (empty $claims | ternary "" "/data")) }}
 {{- end }}
 {{- $metricsPort := include "board.variable" (list $ $name "BOARD_METRICS" $defaults.BOARD_METRICS) | regexFind "[0-9]+$" }}
