@@ -80,8 +80,7 @@ def serve_forked(
     Raises CannotListen or ChildFailed.
     """
     connections.close_all()
-    gc.collect()
-    gc.freeze()  # A later collection would write to the pages that the processes share.
+    gc.freeze()  # A collection would write to the pages that the processes share.
     addresses = [_release(bound_socket) for bound_socket in bound_sockets]
     children: list[_Child] = []
     try:

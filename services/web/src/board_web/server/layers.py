@@ -7,6 +7,7 @@ from django.conf import settings
 from django.core.wsgi import get_wsgi_application
 from django.urls import get_resolver
 from django.utils import translation
+from django.utils.module_loading import import_string
 from servestatic import ServeStaticASGI
 from servicekit.db.pooled import use_pools
 from servicekit.rest import headers
@@ -70,7 +71,8 @@ class Layers:
 def preload() -> None:
     """Load what all processes need, so that a fork shares the memory. This starts no thread, and opens no connection."""
     static_files.collect()
-    get_wsgi_application()  # Imports the middleware.
+    for middleware in settings.MIDDLEWARE:
+        import_string(middleware)
     with translation.override(settings.LANGUAGE_CODE):  # Compiles the translations.
         get_resolver().reverse_dict  # noqa: B018 - it imports the views, and compiles their routes
 
