@@ -10,6 +10,8 @@ import re
 import socket
 import subprocess
 import sys
+import time
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 
 import pytest
@@ -53,6 +55,15 @@ def test_process_serves_compressed_pages_and_immutable_static_files(web: Service
             assert "max-age=0" in requests.get(f"{web.url}{without_hash}", timeout=30).headers["Cache-Control"]
         assert requests.get(f"{web.url}/static/../settings.py", timeout=30).status_code == 404
     assert "Traceback" not in web.log_text()
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_the_date_header_is_current_after_an_idle_time(web: ServiceProcess) -> None:
+    with web:
+        time.sleep(2)
+        asked_at = int(time.time())
+        [date] = requests.get(f"{web.url}/livez", timeout=30).raw.headers.getlist("Date")
+        assert asked_at <= parsedate_to_datetime(date).timestamp() <= time.time()
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

@@ -3,8 +3,11 @@
 import signal
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from email.utils import formatdate
+from functools import lru_cache
 from types import FrameType
 
 import uvicorn
@@ -14,7 +17,7 @@ from servicekit.config import debug_mode
 from servicekit.serving.draining import DrainingServer
 from servicekit.serving.forking import serve_forked
 from servicekit.serving.protocol import BoundedHeadProtocol
-from servicekit.serving.server import log_address
+from servicekit.serving.server import WEB_IDLE_SECONDS, log_address
 from servicekit.worker.processes import bound
 
 from board_web.server.application import web
@@ -23,7 +26,20 @@ CONNECTIONS_MAX: int = 700 + settings.CHANGE_STREAMS_MAX  # More streams must no
 BACKLOG = 512
 GONE_MS = 60_000  # A client that acknowledges nothing for this long is disconnected. Linux's default is a quarter of an hour.
 STOP_TIMEOUT_SECONDS = 6
-TICK_SECONDS = 1.0  # How often the Date header is refreshed.
+
+
+class _Protocol(BoundedHeadProtocol):
+    """Refreshes the Date header for each request, so that an idle process need not wake every second."""
+
+    def on_message_begin(self) -> None:
+        super().on_message_begin()
+        headers = self.server_state.default_headers
+        headers[:] = [(b"date", _http_date(int(time.time()))), *(header for header in headers if header[0] != b"date")]
+
+
+@lru_cache(maxsize=1)
+def _http_date(seconds: int) -> bytes:
+    return formatdate(seconds, usegmt=True).encode()
 
 
 class _Server(DrainingServer):
@@ -84,7 +100,7 @@ def _load_server() -> _Server:
     web.prepare()
     config = uvicorn.Config(
         import_string(settings.ASGI_APPLICATION),
-        http=BoundedHeadProtocol,
+        http=_Protocol,
         ws="none",
         lifespan="off",
         log_config=None,
@@ -94,4 +110,4 @@ def _load_server() -> _Server:
         limit_concurrency=CONNECTIONS_MAX,
         timeout_graceful_shutdown=STOP_TIMEOUT_SECONDS,
     )
-    return _Server(config, TICK_SECONDS)
+    return _Server(config, WEB_IDLE_SECONDS)
