@@ -70,7 +70,8 @@ def test_the_date_header_is_current_after_an_idle_time(web: ServiceProcess) -> N
 def test_process_starts_without_the_socket_option_that_macos_lacks(database: Database, tmp_path: Path) -> None:
     code = "import socket; vars(socket).pop('TCP_USER_TIMEOUT', None); print('like macOS', flush=True)"
     (tmp_path / "sitecustomize.py").write_text(code)
-    with ServiceProcess(MANAGE, "web", tmp_path / "log", PYTHONPATH=str(tmp_path)) as web:
+    variables = {"PYTHONPATH": str(tmp_path), "BOARD_SERVER_PROCESSES": "web=1"}  # macOS has one process.
+    with ServiceProcess(MANAGE, "web", tmp_path / "log", **variables) as web:
         assert requests.get(f"{web.url}/livez", timeout=30).ok
     assert "like macOS" in web.log_text()
 
