@@ -125,12 +125,12 @@ def test_a_cpu_quota_counts_as_cores(
     assert process_count.read() == count
 
 
-@pytest.mark.parametrize(("command", "count"), [("web", 3), ("all_in_one", 1), ("runserver", 1)])
+@pytest.mark.parametrize(("command", "count"), [("web", 3), ("servicekit web", 3), ("all_in_one", 1), ("runserver", 1)])
 def test_only_the_command_web_has_several_processes(
     settings: Any, monkeypatch: pytest.MonkeyPatch, command: str, count: int
 ) -> None:
     settings.SERVICE = "board_web"
-    monkeypatch.setattr(sys, "argv", ["manage.py", command])
+    monkeypatch.setattr(sys, "argv", ["manage.py", *command.split()])
     monkeypatch.setenv(process_count.VARIABLE, "web=3")
     assert process_count.read() == count
 
