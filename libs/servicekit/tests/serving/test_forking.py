@@ -13,9 +13,11 @@ from typing import Any
 
 import pytest
 import requests
+from django.core.management import call_command
 from draining import assert_drains
 from server_processes import client_ports, connections_to_each_process
 from service_suite import HOST, ServiceProcess
+from servicekit.service.management.commands import web as web_command
 from servicekit.serving import process_count
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
@@ -109,7 +111,6 @@ def test_the_server_fails_when_a_child_dies(web: ServiceProcess) -> None:
 @pytest.fixture
 def quota_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """Make this process look like `manage.py web` without a CPU quota, and return the file that would give it one."""
-    monkeypatch.setattr(sys, "argv", ["manage.py", "web"])
     monkeypatch.delenv(process_count.VARIABLE, raising=False)
     monkeypatch.setattr(process_count, "CPU_QUOTA_FILE", tmp_path / "cpu.max")
     return tmp_path / "cpu.max"
@@ -125,14 +126,15 @@ def test_a_cpu_quota_counts_as_cores(
     assert process_count.read() == count
 
 
-@pytest.mark.parametrize(("command", "count"), [("web", 3), ("servicekit web", 3), ("all_in_one", 1), ("runserver", 1)])
-def test_only_the_command_web_has_several_processes(
-    settings: Any, monkeypatch: pytest.MonkeyPatch, command: str, count: int
-) -> None:
-    settings.SERVICE = "board_web"
-    monkeypatch.setattr(sys, "argv", ["manage.py", *command.split()])
+def test_only_the_command_line_forks(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings.SERVICE, counts = "board_web", []
     monkeypatch.setenv(process_count.VARIABLE, "web=3")
-    assert process_count.read() == count
+    monkeypatch.setattr(web_command, "use_pools", lambda: None)
+    monkeypatch.setattr(web_command.Command, "serve", lambda self, host, port: counts.append(1))
+    monkeypatch.setattr(web_command.Command, "serve_in_processes", lambda self, host, port, count: counts.append(count))
+    web_command.Command().run_from_argv(["manage.py", "web", "--port", "0"])
+    call_command(web_command.Command(), port=0)  # As `all_in_one` does.
+    assert counts == [3, 1]
 
 
 @pytest.mark.usefixtures("quota_file")

@@ -23,9 +23,6 @@ def read() -> int:
 
     Without an entry, a service has one process for each core, up to its setting SERVER_PROCESSES.
     """
-    is_web_command = sys.argv[1:2] == ["web"] or sys.argv[1:3] == ["servicekit", "web"]
-    if not is_web_command:  # No other command forks: `all_in_one` and `runserver` have threads of their own.
-        return 1
     name = "web" if service_name() == "board_web" else service_name().replace("_", "-")
     requested = _requested(name)
     if settings.DEBUG:  # A debugger follows only one process.

@@ -41,6 +41,6 @@ def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> ThreadPage
         cached = _Entry(response.headers.get("ETag", ""), response.body, size)
         with _lock:
             _cache.pop(key, None)
-            if cached.tag and size <= capacity(CACHE_BYTES):
+            if cached.tag and size <= _cache.maxsize:
                 _cache[key] = cached
     return {**cached.page, "items": [item.copy() for item in cached.page["items"]]}

@@ -16,16 +16,22 @@ from servicekit.worker.processes import CannotListen, port_number
 class Command(BaseCommand):
     help = "Serve the REST API."
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
+    _process_count = 1
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("--host", default="127.0.0.1")
         parser.add_argument("--port", type=port_number, required=True)
 
+    def run_from_argv(self, argv: list[str]) -> None:
+        """Only the command line may fork. A caller of `call_command`, such as `all_in_one`, has threads of its own."""
+        self._process_count = process_count.read()
+        super().run_from_argv(argv)
+
     def handle(self, *args: Any, **options: Any) -> None:
         use_pools()  # The metrics' thread uses the database too, and starts before the application is loaded.
         try:
-            if (count := process_count.read()) > 1:
-                self.serve_in_processes(options["host"], options["port"], count)
+            if self._process_count > 1:
+                self.serve_in_processes(options["host"], options["port"], self._process_count)
             else:
                 with observed("server"):  # Serves metrics and sets up tracing.
                     self.serve(options["host"], options["port"])
