@@ -55,8 +55,9 @@ NOT_EXPANDED = (
     (re.compile(f"/[{QUOTES}]|[{QUOTES}](/|$)"), "quotes are part of the name; leave them out"),
     (re.compile(r"^~"), "~ is a directory of that name, not the home directory; write the full path"),
     (re.compile(r"\$[{\w]|%\w+%"), "variables are not expanded; write the full path"),
-    (re.compile(r"\s#"), "the comment is part of the name; give it a line of its own"),
 )
+# Only a file of properties or of variables can have a comment after a path.
+TRAILING_COMMENT = (re.compile(r"\s#"), "the comment is part of the name; give it a line of its own")
 # A properties file turns backslashes into escapes, so `\tmp` begins with a tab, and `C:\kafka` becomes `C:kafka`.
 WINDOWS_PATH = (re.compile(r"^[A-Za-z]:|[\\\t\n\r\f]"), "this is a path of Windows; write one of this system, with /")
 LOST_BACKSLASH = (re.compile(r"^[A-Za-z]:(?![\\/])|[\t\n\r\f]"), "in a properties file, \\ begins an escape; write / instead")
@@ -144,6 +145,7 @@ class BrokerConfig:
         self.host_name = "localhost"
         # The hosts to bind in place of every interface, by the names of listeners without a host. Set by the CLI.
         self.loopback_hosts: Mapping[str, str] = {}
+        self.overridden_names: set[str] = set()  # The settings that --override gives; set by the CLI.
         self.has_default_directory = False  # Whether the CLI has chosen the log directory, because the settings name none.
         self._tolerated: list[str] = []  # Warnings about values that Kafka would not start with.
         for name, text in settings.items():
@@ -246,9 +248,14 @@ class BrokerConfig:
 
     def doubtful_paths(self, *, windows: bool = False) -> list[str]:
         """Return a warning for each path that contains shell syntax. Like Kafka, this broker takes paths literally."""
-        paths = {name: self.given_text(name) or "" for name in PATHS}
-        doubts = (*NOT_EXPANDED, LOST_BACKSLASH if windows else WINDOWS_PATH)
-        return [f"{name}={path}: {hint}" for name, path in paths.items() for sign, hint in doubts if sign.search(path)]
+        warnings = []
+        for name in PATHS:
+            path = self.given_text(name) or ""
+            doubts = [*NOT_EXPANDED, LOST_BACKSLASH if windows else WINDOWS_PATH]
+            if name not in self.overridden_names and not self.has_default_directory:
+                doubts.append(TRAILING_COMMENT)
+            warnings += [f"{name}={path}: {hint}" for sign, hint in doubts if sign.search(path)]
+        return warnings
 
     def value(self, name: str) -> Any:
         """The typed value of the setting with Kafka's name; the most common are attributes as well."""

@@ -89,6 +89,16 @@ def test_default_directory_is_the_platforms(monkeypatch: pytest.MonkeyPatch, pla
     assert (config.log_directory, config.doubtful_paths()) == (expected, [])
 
 
+def test_hash_sign_in_a_path_is_taken_for_a_comment_only_in_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    setting, file = "log.dir=/boards #1/data", tmp_path / "server.properties"
+    file.write_text(f"node.id=1\n{setting}")
+    (warning,) = start.load_config(str(file), []).doubtful_paths()
+    assert "the comment is part of the name" in warning
+    assert start.load_config(None, [setting]).doubtful_paths() == []
+    monkeypatch.setenv("XDG_DATA_HOME", "/homes #1")
+    assert start.load_config(None, []).doubtful_paths() == []
+
+
 def test_named_directory_is_private_if_the_broker_creates_it(former: Path, default: Path, tmp_path: Path) -> None:
     assert main(["-t", "new", "--override", f"log.dirs={tmp_path}/a/b/"]) == 0
     assert (mode_of(tmp_path / "a/b"), mode_of(former)) == (0o700, 0o755)

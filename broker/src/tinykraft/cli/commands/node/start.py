@@ -56,6 +56,7 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
     if is_secured and sources.is_for_bitnami(os.environ):
         config = _as_bitnami(config, settings)
     config.unknown_variables = sources.unknown_variables(os.environ)
+    config.overridden_names = {name for name, _ in map(sources.parse_override, overrides)}
     config.has_default_directory = has_default_directory
     return config
 
