@@ -15,6 +15,7 @@ import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 
+import log_guard
 import pytest
 from running_board import EmbeddedBoard, given_board
 from wheels import clone_as_on_windows
@@ -81,6 +82,7 @@ def borrow_libraries(directory: Path) -> Path:
 
 @pytest.fixture(scope="module")
 def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BoardInForeignShell]:
+    log_guard.expect("valkey", r"maxclients|maximum open files")  # LIMITS allows fewer open files than Valkey wants.
     board = BoardInForeignShell(tmp_path_factory.mktemp("stranger"))
     board.make()
     try:
