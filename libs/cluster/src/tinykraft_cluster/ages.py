@@ -52,6 +52,7 @@ class Ages:
         same_logs = {key for key, partition in partitions.items() if self._topic_ids.get(key) == partition.topic_id}
         self._topic_ids = {key: partition.topic_id for key, partition in partitions.items()}
         self._timelines = {key: self._timelines[key] if key in same_logs else Timeline() for key in partitions}
+        self.unreadable_topics &= {topic for topic, _ in partitions}
         needed = set(self._records.values())
         self._times = {record: at_ms for record, at_ms in self._times.items() if record in needed and record[0] in same_logs}
         lowest = dict(sorted(needed, reverse=True))

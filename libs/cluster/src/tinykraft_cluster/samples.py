@@ -12,6 +12,8 @@ from tinykraft_cluster.values import REBALANCING_STATES, Cluster, Group, Partiti
 
 # Samples that are closer together than this give no meaningful rate.
 SPAN_MIN_MS = 900
+# While a coordinator does not respond, a deleted group looks like one of its groups. This many are remembered at most.
+UNSEEN_GROUPS_MAX = 10_000
 
 
 @dataclass(frozen=True)
@@ -106,7 +108,8 @@ def with_evidence(sample: Sample, previous: Sample | None, commit_seconds: Mappi
     `previous` is the result of the last call. `commit_seconds` has the commit intervals that are known, by group id.
     """
     earlier = {} if previous is None else previous.evidence
-    group_ids = {*sample.groups} if sample.is_complete else {*sample.groups, *earlier}
+    unseen_ids = [] if sample.is_complete else [group_id for group_id in earlier if group_id not in sample.groups]
+    group_ids = [*sample.groups, *unseen_ids[:UNSEEN_GROUPS_MAX]]  # In this order, the longest unseen are forgotten first.
     evidence = {group_id: _advanced(earlier.get(group_id, Evidence({})), sample, group_id) for group_id in group_ids}
     for group_id, seconds in (commit_seconds or {}).items():
         if group_id in evidence:

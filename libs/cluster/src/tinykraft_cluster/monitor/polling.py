@@ -43,7 +43,7 @@ async def poll_groups(
             all_groups = {**cluster.groups, **cluster.share_groups}
             chosen = {name: all_groups[name] for name in sorted(all_groups) if group_filter.accepts(name)}
             sample = sample_of(cluster, int(time.monotonic() * 1000), chosen.values())
-            samples.append(with_evidence(sample, samples[-1] if samples else None, commit_seconds))
+            _append(samples, sample, commit_seconds)
             progress = {name: assess(group, samples) for name, group in chosen.items()}
             recent_lags.append({name: progress[name].lag for name in chosen})
             yield Poll(
@@ -56,3 +56,11 @@ async def poll_groups(
                 filtered_out=tuple(name for name in all_groups if name not in chosen),
             )
             await asyncio.sleep(watch.pause_seconds())
+
+
+def _append(samples: deque[Sample], sample: Sample, commit_seconds: Mapping[str, float] | None) -> None:
+    """Add a sample with the evidence so far. The earlier ones keep only their log ends, which the rates need."""
+    previous = samples[-1] if samples else None
+    if previous is not None:
+        samples[-1] = Sample(previous.at_ms, previous.ends, groups={})
+    samples.append(with_evidence(sample, previous, commit_seconds))
