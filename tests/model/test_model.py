@@ -50,7 +50,7 @@ PLANTED_LEAK = (
 )
 # Deliberate faults of the cache, each with a kind of step that shows it.
 PLANTED_CACHE_BUGS = {
-    "owners note no change": ("from servicekit.outbox.changes import Changes; Changes.note = lambda *_: None", "edit"),
+    "owners note no change": ("from servicekit.outbox.changes import Changes; Changes.note = lambda *_, **__: None", "edit"),
     "projections name no group": (
         "from servicekit.projections.transaction import BufferedTransaction; BufferedTransaction.invalidate = lambda *_: None",
         "edit",

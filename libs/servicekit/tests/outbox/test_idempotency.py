@@ -22,6 +22,7 @@ from servicekit.outbox.publishing import unit_of_work
 from servicekit.outbox.sending import relay, relay_rows
 from servicekit.rest.problems import BadInput
 from servicekit.upkeep.erasing.outbox import forget
+from statements import statements_of
 
 pytestmark = pytest.mark.usefixtures("database")
 
@@ -47,6 +48,13 @@ def test_repeated_request_returns_the_first_object() -> None:
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_on_sqlite_a_key_is_also_claimed_outside_of_a_transaction() -> None:
     assert [claim("k", caller_id=7, new_id=new_id, given=(), find=str) for new_id in (1, 2)] == [None, "1"]
+
+
+def test_first_claim_of_a_key_takes_one_statement() -> None:
+    with unit_of_work():
+        statements = statements_of(lambda: claim("k", caller_id=7, new_id=1, given=(), find=find))
+    assert len(statements) == 1
+    assert abs(timezone.now() - IdempotencyKey.objects.get().created_at) < timedelta(minutes=10)
 
 
 def test_another_key_another_caller_or_no_key_creates_a_new_object() -> None:

@@ -12,10 +12,11 @@ from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_events import article
-from django.db import connection, transaction
+from django.db import IntegrityError, connection, transaction
 from django.db.models.expressions import DatabaseDefault
 from django.db.models.functions import Now
 from django.db.transaction import TransactionManagementError
@@ -113,7 +114,7 @@ def test_event_that_violates_its_schema_rolls_the_transaction_back() -> None:
 def test_cache_invalidation_key_is_set_after_the_commit_if_enabled(monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
     """`changes.note` sets a short-lived Valkey key, which tells caches that the subject has just changed."""
     noted: list[str] = []
-    monkeypatch.setattr(publishing.changes, "note", noted.append)
+    monkeypatch.setattr(publishing.changes, "note", lambda subject, **options: noted.append(subject))
     for settings.OUTBOX_NOTES_CHANGES in (False, True):
         with transaction.atomic():
             publish(liked(), time=TIME)
@@ -141,6 +142,27 @@ def test_failed_relay_wake_up_does_not_fail_the_commit(monkeypatch: pytest.Monke
     assert OutboxEvent.objects.count() == 2
 
 
+@pytest.mark.parametrize("subjects", [["7"], ["7", "8", "9"]])
+def test_the_last_note_also_wakes_the_relay(subjects: list[str], monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
+    settings.OUTBOX_NOTES_CHANGES = True
+    monkeypatch.setattr(publishing.changes, "note", note := Mock(return_value=True))
+    monkeypatch.setattr(publishing, "wake_relay", wake_relay := Mock())
+    with transaction.atomic():
+        publish_all([(NewEvent("order.placed", subject, {}, topic="orders"), TIME) for subject in subjects])
+    assert sorted(call.args[0] for call in note.call_args_list) == subjects
+    assert [call.kwargs for call in note.call_args_list] == [{}] * (len(subjects) - 1) + [{"wakes_relay": True}]
+    wake_relay.assert_not_called()
+
+
+def test_failed_insert_of_an_event_rolls_back_even_if_the_caller_goes_on(monkeypatch: pytest.MonkeyPatch) -> None:
+    with transaction.atomic():
+        publish(liked(), time=TIME)
+        monkeypatch.setattr(publishing, "outbox_row", lambda *_: OutboxEvent(topic=None, key="7", value=b"v"))
+        with pytest.raises(IntegrityError):
+            publish(liked(), time=TIME)
+    assert OutboxEvent.objects.count() == 0
+
+
 def is_write_lock_taken() -> bool:
     with Path(f"{connection.settings_dict['NAME']}-turn").open("a") as file:
         try:
@@ -152,10 +174,10 @@ def is_write_lock_taken() -> bool:
 
 @pytest.fixture
 def calls(monkeypatch: pytest.MonkeyPatch, settings: Any) -> list[tuple[str, bool]]:
-    """The outbox's calls to Valkey, each with whether SQLite's write lock was held."""
+    """The outbox's calls to Valkey, each with whether SQLite's write lock was held. The note fails, so a wake-up follows it."""
     seen: list[tuple[str, bool]] = []
     settings.OUTBOX_NOTES_CHANGES = True
-    monkeypatch.setattr(publishing.changes, "note", lambda subject: seen.append(("note", is_write_lock_taken())))
+    monkeypatch.setattr(publishing.changes, "note", lambda subject, **options: seen.append(("note", is_write_lock_taken())))
     monkeypatch.setattr(publishing, "wake_relay", lambda: seen.append(("wake", is_write_lock_taken())))
     return seen
 

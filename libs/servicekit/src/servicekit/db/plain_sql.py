@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import Any
 
 from django.db import DEFAULT_DB_ALIAS, connections
+from django.utils import timezone
 
 
 def rows(sql: str, *values: Any, using: str = DEFAULT_DB_ALIAS) -> list[tuple[Any, ...]]:
@@ -21,6 +22,11 @@ def execute(sql: str, *values: Any, using: str = DEFAULT_DB_ALIAS) -> int:
     with connections[using].cursor() as cursor:
         cursor.execute(sql, values)
         return int(cursor.rowcount)
+
+
+def current_time(using: str = DEFAULT_DB_ALIAS) -> object:
+    """Return the value that a DateTimeField with `auto_now_add` would store in this database."""
+    return connections[using].ops.adapt_datetimefield_value(timezone.now())
 
 
 def places(values: Collection[Any]) -> str:

@@ -3,9 +3,7 @@
 import hashlib
 from collections.abc import Iterable, Sequence
 
-from django.db import connections
 from django.db.models import QuerySet
-from django.utils import timezone
 
 from servicekit.db import plain_sql
 from servicekit.envelope import Envelope
@@ -60,7 +58,7 @@ class HandledEvents:
         sources = {self._prefix + envelope.id: envelope.source for envelope in envelopes if _can_be_key(envelope.id)}
         if len(sources) < len(envelopes) or exists(*sources, *map(self._digest, envelopes)):
             return [self.note(envelope) for envelope in envelopes]  # An id is too long, repeated in the batch, or already stored.
-        now = _now()
+        now = plain_sql.current_time(database())
         values = [value for key, source in sources.items() for value in (key, source, now)]
         plain_sql.execute(_INSERT_ALL.format(", ".join(["(%s, %s, %s)"] * len(sources))), *values, using=database())
         return list(sources)
@@ -92,11 +90,7 @@ class HandledEvents:
 
 def _insert(key: str, source: str, digest: str) -> bool:
     """Add a row unless the key is taken, or the event is stored under its digest. Return whether it was added."""
-    return bool(plain_sql.execute(_INSERT, key, source, _now(), digest, using=database()))
-
-
-def _now() -> object:
-    return connections[database()].ops.adapt_datetimefield_value(timezone.now())
+    return bool(plain_sql.execute(_INSERT, key, source, plain_sql.current_time(database()), digest, using=database()))
 
 
 def exists(*keys: str) -> bool:

@@ -13,7 +13,7 @@ from functools import cache
 from redis import RedisError, exceptions
 
 from servicekit.config.project import service_name, valkey_url
-from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
+from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, relay_channel, valkey_client
 from servicekit.runtime import change_feed
 from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.valkey_errors import is_outage
@@ -21,10 +21,13 @@ from servicekit.runtime.valkey_names import CHANGES_CHANNEL, RECENT_CHANGE
 
 log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
-# One round trip does both. A full Valkey refuses the key, and `pcall` lets the script go on.
+# One round trip does all of this. A full Valkey refuses the key, and `pcall` lets the script go on.
+# ARGV are NOTED_SECONDS, the feed's channel, its message, and optionally the channel of a relay to wake.
 _NOTE = """
 redis.pcall('SET', KEYS[1], '', 'EX', ARGV[1])
 redis.call('PUBLISH', ARGV[2], ARGV[3])
+if ARGV[4] then redis.call('PUBLISH', ARGV[4], '') end
+return 1
 """
 _client = cache(valkey_client)
 
@@ -39,10 +42,12 @@ class Changes:
         self._breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)  # It opens at the first failure.
         self._is_failing = False
 
-    def note(self, subject: str) -> None:
-        """Tell the caches that this subject has changed."""
+    def note(self, subject: str, *, wakes_relay: bool = False) -> bool:
+        """Tell the caches that this subject has changed, and wake the relay if asked to. Return whether Valkey has done so."""
         message = change_feed.encode([change_feed.of_subject(subject), change_feed.of_publisher(service_name())])
-        self.send("EVAL", _NOTE, 1, RECENT_CHANGE.format(subject=subject), NOTED_SECONDS, CHANGES_CHANNEL, message)
+        key = RECENT_CHANGE.format(subject=subject)
+        channels_to_wake = [relay_channel()] if wakes_relay else []
+        return self.send("EVAL", _NOTE, 1, key, NOTED_SECONDS, CHANGES_CHANNEL, message, *channels_to_wake) == 1
 
     def invalidate(self, *groups: str) -> None:
         """Tell the caches to drop these groups. Call it after the commit of a change that has no event."""

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from drf_spectacular.utils import OpenApiParameter
 from rest_framework.request import Request
 
+from servicekit.db import plain_sql
 from servicekit.outbox import databases
 from servicekit.outbox.models import IdempotencyKey
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, BadInput, FieldConflict
@@ -56,11 +57,13 @@ def claim(
     """
     if key is None:
         return None
-    row = IdempotencyKey(caller_id=caller_id, key=key, digest=_digest(given), created_id=new_id)
-    keys = IdempotencyKey.objects.using(databases.of_transaction(using, "a key is claimed", is_needed=False))
-    # Insert the key unless it exists, and then lock whichever row is there. Its `created_id` tells which request came first.
-    keys.bulk_create([row], ignore_conflicts=True)
-    stored_row = keys.select_for_update().get(caller_id=caller_id, key=key)
+    alias = databases.of_transaction(using, "a key is claimed", is_needed=False)
+    # Unlike the ORM, plain SQL tells whether the row is new. That saves the first request a query under SQLite's write lock.
+    sql = """INSERT INTO idempotency_key (caller_id, key, digest, created_id, created_at) VALUES (%s, %s, %s, %s, %s)
+        ON CONFLICT DO NOTHING"""
+    if plain_sql.execute(sql, caller_id, key, _digest(given), new_id, plain_sql.current_time(alias), using=alias):
+        return None
+    stored_row = IdempotencyKey.objects.using(alias).select_for_update().get(caller_id=caller_id, key=key)
     if stored_row.created_id == new_id:
         return None
     return _object_of(stored_row, given, find)

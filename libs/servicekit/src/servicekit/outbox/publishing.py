@@ -16,6 +16,7 @@ from django.db import transaction
 from servicekit.config.kafka_config import for_producer
 from servicekit.config.project import kafka_options, service_name
 from servicekit.correlation import require_id
+from servicekit.db import plain_sql
 from servicekit.db.sqlite_lock import after_unlock
 from servicekit.envelope import KINDS, NUMBERS, BadEvent, Envelope, encode, encode_without_data, topic_of
 from servicekit.events.declaring import DECLARED
@@ -75,7 +76,7 @@ def publish(event: NewEvent, *, time: datetime | None = None, using: str | None 
     too large to be sent.
     """
     alias = databases.of_transaction(using, "an event is published", function="publish")
-    outbox_row(event, time or now()).save(using=alias)
+    _insert(outbox_row(event, time or now()), alias)
     _note_version(event, alias)
     _announce_after_commit([str(event.subject)], alias)
 
@@ -94,6 +95,13 @@ def publish_all(events: Sequence[tuple[NewEvent, datetime]], *, using: str | Non
     _announce_after_commit({str(event.subject) for event, _ in events}, alias)
 
 
+def _insert(row: OutboxEvent, alias: str) -> None:
+    """Save a new row. On SQLite all other writers wait for this, and the ORM would take longer than the database does."""
+    sql = "INSERT INTO outbox_event (topic, key, value, created_at) VALUES (%s, %s, %s, %s)"
+    with transaction.atomic(alias, savepoint=False):  # Even if the caller catches an error, nothing commits without its event.
+        plain_sql.execute(sql, row.topic, row.key, row.value, plain_sql.current_time(alias), using=alias)
+
+
 def _note_version(event: NewEvent, alias: str) -> None:
     id_field = getattr(settings, "OUTBOX_NOTED_VERSIONS", {}).get(event.type)
     if id_field is not None and event.aggregate is not None and isinstance(event.data, Mapping):
@@ -103,10 +111,16 @@ def _note_version(event: NewEvent, alias: str) -> None:
 
 def _announce_after_commit(subjects: Iterable[str], alias: str) -> None:
     """Call Valkey after the commit. The order among writers does not matter, so on SQLite the next one need not wait for that."""
-    if getattr(settings, "OUTBOX_NOTES_CHANGES", False):  # Tell caches through Valkey that the subject has changed.
-        for subject in subjects:
-            transaction.on_commit(partial(after_unlock, partial(changes.note, subject)), using=alias)
-    transaction.on_commit(partial(after_unlock, _try_to_wake_relay), using=alias)
+    noted_subjects = list(subjects) if getattr(settings, "OUTBOX_NOTES_CHANGES", False) else []
+    transaction.on_commit(partial(after_unlock, partial(_announce, noted_subjects)), using=alias)
+
+
+def _announce(subjects: Sequence[str]) -> None:
+    """Tell the caches that these subjects have changed, and wake the relay. The last note does both in one call."""
+    for subject in subjects[:-1]:
+        changes.note(subject)
+    if not subjects or not changes.note(subjects[-1], wakes_relay=True):
+        _try_to_wake_relay()
 
 
 def _try_to_wake_relay() -> None:

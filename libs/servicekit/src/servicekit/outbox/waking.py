@@ -28,7 +28,7 @@ def valkey_client(url: str, timeout: float) -> Redis:
     return client_for(url, timeout)
 
 
-def _channel() -> str:
+def relay_channel() -> str:
     return RELAY_CHANNEL.format(service=service_name())
 
 
@@ -45,7 +45,7 @@ class _Waker:
         try:
             with self._lock:
                 self._client = self._client or valkey_client(url, TIMEOUT_SECONDS)
-            self._client.publish(channel or _channel(), b"")
+            self._client.publish(channel or relay_channel(), b"")
         except RedisError as error:
             if is_outage(error):
                 self._breaker.record_failure()
@@ -92,7 +92,7 @@ class WakeupListener:
         try:
             if self._subscription is None:
                 self._subscription = valkey_client(url, TIMEOUT_SECONDS).pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
-                self._subscription.subscribe(self._channel or _channel())
+                self._subscription.subscribe(self._channel or relay_channel())
                 self._subscribed_at = started
             while (left := seconds - (time.monotonic() - started)) > 0:
                 if self._subscription.get_message(timeout=left) is not None:

@@ -6,8 +6,7 @@ A row holds an event or a Celery task. One that could not be sent may be marked 
 from collections.abc import Collection, Sequence, Sized
 from datetime import timedelta
 
-from django.db import connections, transaction
-from django.utils import timezone
+from django.db import transaction
 
 from servicekit.db import plain_sql
 from servicekit.db.pruning import Pruning
@@ -89,7 +88,7 @@ class RelayRows:
 
     def _mark_as_sent(self, rows: list[OutboxEvent]) -> list[OutboxEvent]:
         """Mark those of the rows that the database still has, and return them."""
-        now = connections[self._alias].ops.adapt_datetimefield_value(timezone.now())
+        now = plain_sql.current_time(self._alias)
         condition, values = selection.where_same(rows)
         count = plain_sql.execute(_MARK_AS_SENT.format(condition), now, *values, using=self._alias)
         return rows if count == len(rows) else self._still_stored(rows)
