@@ -87,11 +87,13 @@ SCREENS = Group(
     loads.one_post,
     [
         _screen("home/guest", "/v1/home", "/v1/home", 2),
-        _screen("home/member", "/v1/home as a member", "/v1/home", 0.23, members=1),
+        _screen("home/member", "/v1/home as a member", "/v1/home", 0.5, members=1),
         _screen("thread/guest", "a thread", "/v1/threads/{id}", 2),
-        _screen("thread/member", "a thread as a member", "/v1/threads/{id}", 0.33, members=1),
-        _screen("page/home", "the home page", "/", 1.5),
-        _screen("page/post", "a post's page", "/a/{id}", 0.6),
+        _screen("thread/member", "a thread as a member", "/v1/threads/{id}", 0.5, members=1),
+        _screen("page/home/guest", "the home page", "/", 1.5),
+        Row("screens/page/home/member", "the home page as a member", partial(loads.member_page, path="/"), 0.15),
+        _screen("page/post/guest", "a post's page", "/a/{id}", 0.6),
+        Row("screens/page/post/member", "a post's page as a member", partial(loads.member_page, path="/a/{id}"), 0.15),
     ],
     [TUNED],
 )

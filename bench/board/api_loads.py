@@ -33,6 +33,14 @@ def screen(site: BoardSite, seconds: float, path: str, members: int = 0) -> Tall
     return _warm_and_send(site, _in_turn(site, [path.format(id=site.most_popular_id())], _readers(site, members)), seconds)
 
 
+def member_page(site: BoardSite, seconds: float, path: str) -> Tally:
+    """Like `screen`, for a member who is logged in with a browser. Pages take no token."""
+    request = site.request(path.format(id=site.most_popular_id()), cookie=site.member_cookie)
+    tally = _warm_and_send(site, repeat(request), seconds)
+    assert tally.hits == 0, f"{tally.hits} pages came from the guests' cache"
+    return tally
+
+
 def posts_read_before(site: Site, seconds: float, members: int = 0) -> Tally:
     """Read all posts in turn. Of many members, each mostly gets posts that only others have read before."""
     readers = _readers(site, members)

@@ -4,6 +4,7 @@ Each is a `Site`, so that one function can put the same load on all of them.
 """
 
 import json
+import re
 import secrets
 import socket
 import subprocess
@@ -12,11 +13,13 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
 
+import requests
 from board_cli.running.clients.groups import group_lags
 from board_cli.running.clients.people import log_in
-from running_board import EmbeddedBoard
+from running_board import ANSWER_TIMEOUT_SECONDS, EmbeddedBoard
 from waiting import wait_until
 
 from bench.harness.http_load import CONNECTIONS, Client
@@ -76,6 +79,18 @@ class BoardSite(Site):
         with ThreadPoolExecutor(CONNECTIONS) as pool:
             self.posts = list(pool.map(write, range(posts)))
         self.wait_until_applied()
+
+    @cached_property
+    def member_cookie(self) -> str:
+        """The Cookie header of a new member who has logged in on the pages."""
+        account = {"name": "page-reader", "password": secrets.token_urlsafe(12)}
+        self.board.ask("web", "POST", "accounts", account).raise_for_status()
+        with requests.Session() as browser:
+            url = f"{self.origin}/login"
+            token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', browser.get(url, timeout=ANSWER_TIMEOUT_SECONDS).text)
+            response = browser.post(url, {"csrfmiddlewaretoken": token[0], **account}, timeout=ANSWER_TIMEOUT_SECONDS)
+            assert response.history, f"the log-in was refused with {response.status_code}"  # An accepted form redirects.
+            return "; ".join(f"{name}={value}" for name, value in browser.cookies.items())
 
     def passes_to_fill_cache(self) -> int:
         return 4  # Each of four members has then read every post.

@@ -41,7 +41,7 @@ class Client:
     def __init__(self, origin: str) -> None:
         self.origin, self._address = origin, urlsplit(origin)
 
-    def request(self, path: str, body: object = None, token: str = "") -> bytes:
+    def request(self, path: str, body: object = None, token: str = "", cookie: str = "") -> bytes:
         """Return a GET of the path, or a POST of `body` as JSON."""
         content = b"" if body is None else json.dumps(body).encode()
         head = f"{'POST' if content else 'GET'} {path} HTTP/1.1\r\nHost: {self._address.netloc}\r\n"
@@ -49,6 +49,8 @@ class Client:
             head += f"Content-Type: application/json\r\nContent-Length: {len(content)}\r\n"
         if token:
             head += f"Authorization: Bearer {token}\r\n"
+        if cookie:
+            head += f"Cookie: {cookie}\r\n"
         return f"{head}\r\n".encode() + content
 
     def send(self, requests: Iterable[bytes], seconds: float) -> Tally:
