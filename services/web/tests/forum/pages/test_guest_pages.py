@@ -58,9 +58,11 @@ def test_each_url_theme_and_language_is_cached_separately(guest: Any, services: 
 def test_logged_in_member_bypasses_the_guest_cache(join: Callable[..., Any], guest: Any, services: BoardServices) -> None:
     minji = join("민지")
     services.article(title="하나")
-    assert "민지" not in guest.get("/b/free").text and "민지" in minji.get("/b/free").text
+    guest.get("/b/free")
     services.article(title="둘")
-    assert "둘" in minji.get("/b/free").text and "둘" not in guest.get("/b/free").text
+    members_text, guests_text = minji.get("/b/free").text, guest.get("/b/free").text
+    assert "민지" in members_text and "둘" in members_text
+    assert "민지" not in guests_text and "둘" not in guests_text
 
 
 def test_a_new_name_or_picture_shows_at_once(join: Callable[..., Any], guest: Any, services: BoardServices) -> None:

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 
 from board_web.accounts.models import User
 from board_web.forum.pages import new_comments
-from board_web.forum.pages.read_counts import add_marks, add_views
+from board_web.forum.pages.read_counts import add_views
+from board_web.forum.pictures import thumbnails
 from board_web.shared.clients import board
 from board_web.shared.clients.schemas import Article, PopularArticle
 from board_web.shared.ui import people
@@ -18,14 +19,15 @@ def prepare(
     reader: User | None,
     blocked: frozenset[str],
     *,
-    has_views: bool = False,
+    has_checked_pictures: bool = False,
     beside: Sequence[PopularArticle] = (),
 ) -> list[Article]:
     """Return the posts that are not by `blocked` writers, after adding to each what a list shows.
 
     That is the writer's name and picture, the board, `is_emptied`, the view count, and the reader's `is_unread` and
-    `new_comments`. The number of queries does not depend on the number of posts. `has_views` says that `add_views` has seen the
-    posts already. `beside` are the entries of a ranking next to the list, which get their names from the same query.
+    `new_comments`. The number of queries does not depend on the number of posts. `has_checked_pictures` says that the posts have
+    passed `thumbnails.drop_unavailable` already. `beside` are the entries of a ranking next to the list, which get their names
+    from the same query.
     """
     items = [article for article in articles if article["writer_id"] not in blocked]
     named: list[Article | PopularArticle] = [*items, *beside]
@@ -33,9 +35,8 @@ def prepare(
     boards_by_id = {readable["id"]: readable for readable in board.boards.all()}
     for item in named:
         item["board"] = boards_by_id.get(item["board_id"])
-    if not has_views:
-        add_views(items, reader)
-    elif reader is not None and items:
-        add_marks(items, reader)
+    if not has_checked_pictures:
+        thumbnails.drop_unavailable(items)
+    add_views(items, reader)
     new_comments.count_exactly(blocked, items, reader)
     return items

@@ -5,17 +5,20 @@ Guests do not use it. Their whole responses are cached, and one that was made fr
 
 import pickle
 import time
-from collections.abc import Collection, Hashable
+from collections.abc import Callable, Collection, Hashable
+from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from django.http import HttpRequest
 
 from board_web.accounts.models import User
+from board_web.forum.pages.guest_pages import LIST_GROUPS
 from board_web.gateway.caching.feed_follower import follower
 from board_web.gateway.caching.keys import NO_CACHE_HEADERS
 from board_web.gateway.caching.store import TTL_SECONDS, Entry, store
 from board_web.shared.clients import reader
+from board_web.shared.clients.http import part
 
 Value = TypeVar("Value")
 # From this age on, one request renews an entry while the others still use it. Otherwise all concurrent requests would ask the
@@ -67,3 +70,42 @@ class Shared(Generic[Value]):
             encoded = pickle.dumps(value)
             size = len(encoded) + len(repr(self._key))
             store.put(self._key, Entry(_Stored(encoded), size, self._groups, self._requested_at, client=self._user.id))
+
+
+class SharedList(Shared[Value]):
+    """A list of posts that `fetch` gets from the services, and that members share until any post changes.
+
+    Lists have nothing hidden. One for which `is_degraded` is true shows the effects of an outage, and is not shared.
+    """
+
+    def __init__(
+        self,
+        request: HttpRequest | None,
+        user: User | None,
+        key: Hashable,
+        fetch: Callable[[], Value],
+        is_degraded: Callable[[Value], bool],
+    ) -> None:
+        super().__init__(request, user, key, LIST_GROUPS)
+        self._fetch = fetch
+        self._is_degraded = is_degraded
+
+    def result(self) -> Value:
+        """Return the reader's own copy of the list. Raises what `fetch` raises."""
+        value = self.get()
+        return self._fetch_and_share() if value is None else value
+
+    def start(self) -> Future[Value]:
+        """Like `result`, but call `fetch` in a thread, where it must not use the database."""
+        value = self.get()
+        if value is None:
+            return part(self._fetch_and_share)
+        future = Future[Value]()
+        future.set_result(value)
+        return future
+
+    def _fetch_and_share(self) -> Value:
+        value = self._fetch()
+        if not self._is_degraded(value):
+            self.put(value)
+        return value

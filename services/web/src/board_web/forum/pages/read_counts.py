@@ -8,7 +8,6 @@ from servicekit.ids import is_imported
 from board_web.accounts.models import User
 from board_web.forum.counting import selectors
 from board_web.forum.pages import new_comments, unread
-from board_web.forum.pictures import thumbnails
 from board_web.forum.visits.recording import RETENTION, Seen, visits
 from board_web.shared.clients.schemas import Article
 
@@ -17,23 +16,12 @@ def add_views(articles: list[Article], reader: User | None = None) -> None:
     """Set `view_count` on each post. If it was opened, set `seen` (last visit) and estimate `new_comments`, else `is_unread`."""
     if not articles:
         return
-    if any(article.get("picture") for article in articles):  # Every list passes here. Only one with pictures costs a query.
-        thumbnails.drop_unavailable(articles)
     ids = {int(article["id"]) for article in articles}
     view_counts, last_visits = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
     for article in articles:
         article["view_count"] = view_counts.get(int(article["id"]), 0)
     if reader is not None:
         _mark(articles, reader, last_visits)
-
-
-def add_marks(articles: list[Article], reader: User) -> None:
-    """Set only the member's own marks, on posts whose view counts all readers share."""
-    ids = {int(article["id"]) for article in articles}
-    buffered_visits = visits.waiting(reader.id, ids)
-    sql = f"SELECT article_id, comment_count, until, later_ids FROM visit WHERE user_id = %s AND article_id IN ({places(ids)})"  # noqa: S608 - only %s placeholders
-    stored_visits = {article_id: Seen(*visit) for article_id, *visit in rows(sql, reader.id, *ids)}
-    _mark(articles, reader, stored_visits | buffered_visits)
 
 
 def _mark(articles: list[Article], reader: User, last_visits: dict[int, Seen]) -> None:

@@ -34,6 +34,8 @@ _attempted = TTLCache[str, bool](4096, RETRY_SECONDS)  # By picture id. `convert
 def drop_unavailable(posts: Iterable[Article]) -> None:
     """Unset each post's `picture` unless its author has uploaded it, since only then may all readers of the post see it."""
     linked = [(post, address) for post in posts if (address := picture_addresses.parse(post.get("picture") or ""))]
+    if not linked:  # Every list passes here, and only one with pictures costs a query.
+        return
     rows = Picture.objects.filter(id__in=[address.id for _, address in linked])
     uploaded = {(str(row.owner_id), row.address) for row in rows}
     for post, address in linked:

@@ -99,7 +99,7 @@ def articles(
         body: ArticlePage = ask("GET", f"{settings.ARTICLE_URL}/v1/articles", query=query | SHORT_VIEW).body
         for item in body["items"] + body.get("pinned", []):
             item |= {"event": None, "comment_count": 0}
-        return body | {"next_cursor": None, "total": len(body["items"]), "sort": NEWEST, "lag_ms": 0}
+        return body | {"next_cursor": None, "total": len(body["items"]), "sort": NEWEST, "lag_ms": 0, "is_fallback": True}
 
     def projected() -> ArticlePage:
         body = _listed(query | {"sort": sort, "page": page, "cursor": cursor})

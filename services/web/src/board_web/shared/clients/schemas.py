@@ -75,6 +75,7 @@ class ArticlePage(TypedDict):
     sort: str
     lag_ms: int
     may_be_stale: NotRequired[bool]
+    is_fallback: NotRequired[bool]  # The page is from the article service, because read-view is down.
 
 
 class Likes(TypedDict):

@@ -26,10 +26,10 @@ from board_web.accounts.models import User
 from board_web.forum.members.visibility import is_visible
 from board_web.forum.moderation.blocks import ids_blocked_by
 from board_web.forum.pages import list_items, points, rankings
-from board_web.forum.pages.guest_pages import LIST_GROUPS, cached_for_guests
-from board_web.forum.pages.member_cache import Shared
+from board_web.forum.pages.guest_pages import cached_for_guests
+from board_web.forum.pages.member_cache import SharedList
 from board_web.forum.pages.paging import Place
-from board_web.forum.pages.read_counts import add_views
+from board_web.forum.pictures import thumbnails
 from board_web.shared.clients import board
 from board_web.shared.clients.http import part, part_or_none
 from board_web.shared.clients.schemas import Article, ArticlePage, Board, Comment, PopularArticle, PopularList
@@ -64,13 +64,17 @@ def home(request: HttpRequest) -> HttpResponse:
     if below is None or sort not in HOME_SORTS:
         raise Http404
     is_first = cursor is None and below == ID_MAX  # Only the first page has popular and pinned posts.
-    blocked = ids_blocked_by(user_of(request))
+    user = user_of(request)
+    blocked = ids_blocked_by(user)
     size = HOME_NEWEST_MAX if sort == board.NEWEST and (blocked or below != ID_MAX) else HOME_NEWEST
     drills_id = _drills_id()
-    popular_future = part(lambda: rankings.of_first_period(list(rankings.PERIODS), blocked, drills_id)) if is_first else None
-    newest_future = part(lambda: _page_outside(drills_id, size, sort, cursor))
+    popular_future = (
+        rankings.of_first_period(request, user, blocked, list(rankings.PERIODS), drills_id).start() if is_first else None
+    )
+    newest = None
+    with suppress(Unavailable):
+        newest = _page_of(request, user, _ListQuery(None, size, sort, cursor), _fetch_in_time)
     ranking = part_or_none(popular_future) if popular_future is not None else None
-    newest = part_or_none(newest_future)
     popular = ranking.items[:HOME_POPULAR] if ranking is not None else None
     own, items, older = OwnWrites(request.session), None, None
     if newest is not None:
@@ -79,7 +83,7 @@ def home(request: HttpRequest) -> HttpResponse:
         items = _with_own(own, items, None) if is_first and sort == board.NEWEST else own.complete_items(items)
         notices = _notices(_without(blocked, _pinned(own, newest, None))) if is_first else []
         items = _on_top(notices, _outside(drills_id, items))
-    shown = list_items.prepare(items or [], user_of(request), blocked, beside=popular or [])
+    shown = list_items.prepare(items or [], user, blocked, has_checked_pictures=True, beside=popular or [])
     context = {
         "is_first": is_first,
         "has_newest": is_first and sort == board.NEWEST,
@@ -124,14 +128,14 @@ def home_lists(
     """Return what `home` shows, or with `board_id` what `show_board` shows. Raises Unavailable if no service can list the posts.
 
     The first page of all boards has today's popular posts, or `with_ranking` the home page's ranking in their place. With their
-    `request`, members share the services' responses and the view counts.
+    `request`, members share the services' responses.
     """
     blocked = ids_blocked_by(user)
     drills_id = _drills_id()
     has_popular = cursor is None and board_id is None
-    query = _ListQuery(board_id, size, sort, cursor, with_today=has_popular and not with_ranking)
-    shared = Shared[tuple[ArticlePage, PopularList]](request, user, ("home", query), LIST_GROUPS)
-    page, today = shared.get() or _fetch_and_share(shared, drills_id, query)
+    today_future = rankings.of_today(request, user).start() if has_popular and not with_ranking else None
+    page = _page_of(request, user, _ListQuery(board_id, size, sort, cursor))
+    today = part_or_none(today_future) if today_future is not None else PopularList(items=[], weights=None)
     items = _without(blocked, page["items"])
     next_cursor = page["next_cursor"]
     if len(items) > size:  # Posts are left over only in the order by age, in which an id is a cursor.
@@ -144,7 +148,7 @@ def home_lists(
     if today is not None:
         popular = _outside(drills_id, _without(blocked, today["items"]))[:HOME_POPULAR]
         may_be_stale |= today.get("may_be_stale", False)
-    list_items.prepare(pinned + items, user, blocked, has_views=True, beside=popular or [])
+    list_items.prepare(pinned + items, user, blocked, has_checked_pictures=True, beside=popular or [])
 
     ranking = None
     if has_popular and with_ranking:
@@ -161,23 +165,38 @@ class _ListQuery(NamedTuple):
     size: int
     sort: str
     cursor: str | None
-    with_today: bool  # Whether today's popular posts are wanted too.
+    page: int = 1  # Counted from the cursor. Only a board's list has page numbers.
 
 
-def _fetch_and_share(
-    shared: Shared[tuple[ArticlePage, PopularList]], drills_id: str | None, query: _ListQuery
-) -> tuple[ArticlePage, PopularList | None]:
-    """Fetch a page of posts, and perhaps today's popular posts. Lists have nothing hidden, so all may share them."""
-    popular_future = part(lambda: board.popular_list(None)) if query.with_today else None
+def _fetch(query: _ListQuery) -> ArticlePage:
     if query.board_id is None:
-        page = _page_outside(drills_id, query.size, query.sort, query.cursor)
-    else:
-        page = board.articles(board_id=query.board_id, page_size=query.size, sort=query.sort, cursor=query.cursor)
-    add_views(page.get("pinned", []) + page["items"])
-    today = part_or_none(popular_future) if popular_future is not None else PopularList(items=[], weights=None)
-    if today is not None:
-        shared.put((page, today))
-    return page, today
+        return _page_outside(_drills_id(), query.size, query.sort, query.cursor)
+    return board.articles(board_id=query.board_id, page_size=query.size, sort=query.sort, page=query.page, cursor=query.cursor)
+
+
+def _fetch_in_time(query: _ListQuery) -> ArticlePage:
+    """Like `_fetch`, but wait no longer than for any other part of a page."""
+    page = part_or_none(part(lambda: _fetch(query)))
+    if page is None:
+        raise Unavailable("the posts have not come in time")
+    return page
+
+
+def _page_of(
+    request: HttpRequest | None, user: User | None, query: _ListQuery, fetch: Callable[[_ListQuery], ArticlePage] = _fetch
+) -> ArticlePage:
+    """Return a page of posts with checked pictures, which members share on the pages and in the API. Raises Unavailable."""
+
+    def fetch_and_check() -> ArticlePage:
+        page = fetch(query)
+        thumbnails.drop_unavailable(page.get("pinned", []) + page["items"])
+        return page
+
+    return SharedList(request, user, ("list", query), fetch_and_check, _is_degraded).result()
+
+
+def _is_degraded(page: ArticlePage) -> bool:
+    return page.get("is_fallback", False) or page.get("may_be_stale", False)
 
 
 def _drills_id() -> str | None:
@@ -284,7 +303,8 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     sort = request.GET.get("sort", board.NEWEST)
     if sort not in SORTS:
         raise Http404
-    page = board.articles(board_id=this_board["id"], page_size=ROWS, sort=sort, page=place.counted, cursor=cursor)
+    user = user_of(request)
+    page = _page_of(request, user, _ListQuery(this_board["id"], ROWS, sort, cursor, place.counted))
     sort = page["sort"]  # While read-view is down, the order is newest first, whatever was requested.
     # While read-view lags, a page in the middle is empty if all of its posts were deleted.
     if number is not None and number > 1 and not page["items"] and page["next_cursor"] is None:
@@ -297,11 +317,11 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     items = _with_own(own, page["items"], this_board["id"]) if has_newest else own.complete_items(page["items"], this_board["id"])
     if number == 1 and not cursor:  # The first page begins with the pinned posts.
         items = _on_top(_pinned(own, page, this_board["id"]), items)
-    blocked = ids_blocked_by(user_of(request))
-    items = list_items.prepare(items, user_of(request), blocked)
+    blocked = ids_blocked_by(user)
+    items = list_items.prepare(items, user, blocked, has_checked_pictures=True)
     context = {
         "board": this_board,
-        "may_write": board.may_write(user_of(request), this_board),
+        "may_write": board.may_write(user, this_board),
         "items": items,
         "blocked": blocked,
         "all_blocked": _are_all_by(blocked, page["items"]),
@@ -386,12 +406,14 @@ def popular(request: HttpRequest, day: str | None = None) -> HttpResponse:
     """Show the popular posts of a day or of `?period`. The default is the shortest period that has any."""
     today = timezone.localdate()
     days = [today - timedelta(days=back) for back in range(POPULAR_DAYS)]
-    blocked = ids_blocked_by(user_of(request))
+    user = user_of(request)
+    blocked = ids_blocked_by(user)
     chosen_day = _parse_day(day, days) if day is not None else None
-    ranking = (
-        rankings.of_day(chosen_day, blocked) if chosen_day else rankings.of_first_period(_requested_periods(request), blocked)
-    )
-    posts = list_items.prepare([rankings.post_of(entry) for entry in ranking.items], user_of(request), blocked)
+    if chosen_day:
+        ranking = rankings.of_day(chosen_day, blocked)
+    else:
+        ranking = rankings.of_first_period(request, user, blocked, _requested_periods(request)).result()
+    posts = list_items.prepare([rankings.post_of(entry) for entry in ranking.items], user, blocked)
     for entry in ranking.items:
         points.add_explanation(entry)
     context = {
