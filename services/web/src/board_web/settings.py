@@ -193,6 +193,7 @@ MODE = board_mode.read()
 _cookie_id = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]
 SESSION_COOKIE_NAME, CSRF_COOKIE_NAME = f"session_{_cookie_id}", f"csrf_{_cookie_id}"
 CSRF_FAILURE_VIEW = "board_web.forum.pages.views.accounts.csrf_failure"
+SESSION_ENGINE = "board_web.accounts.sessions"
 SESSION_COOKIE_AGE = 30 * 24 * 3600
 
 # Without a PUBLIC_URL, absolute links begin with this URL, at which the board's own machine reaches the pages.

@@ -1,6 +1,6 @@
 """Models for accounts, former names, profiles, tokens, deleted accounts, sign-up, invitations and rate limits."""
 
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from board_rules.decisions.models import REASON_MAX
 from django.contrib.auth.base_user import AbstractBaseUser, BaseUserManager
@@ -11,19 +11,35 @@ from servicekit.envelope import format_time
 
 from board_web.accounts.name_keys import KEY_MAX, fold
 from board_web.accounts.names import NAME_MAX
+from board_web.base.fast_rows import instance_by_pk
 
 NOTE_MAX = 60
 INVITATION_MESSAGE_MAX = 2000
 ABOUT_MAX = 300
 APP_NAME_MAX = 60
 EMAIL_MAX = 254  # RFC 5321.
+_IMPORTED_PREFIX = "#"  # It begins the `folded_name` of an imported author, and no valid name.
 
 
 class UserManager(BaseUserManager["User"]):
     """Finds a user by name, ignoring case and character width. It omits the rows that stand in for imported authors."""
 
     def get_queryset(self) -> "models.QuerySet[User]":
-        return super().get_queryset().exclude(folded_name__startswith="#")  # No valid name begins with it.
+        return super().get_queryset().exclude(folded_name__startswith=_IMPORTED_PREFIX)
+
+    def by_id(self, user_id: int) -> "User | None":
+        """Return a user without building a query in the ORM, which would take a sixth of a member's request."""
+        user = instance_by_pk(self.model, user_id)
+        return None if user is None or user.folded_name.startswith(_IMPORTED_PREFIX) else user
+
+    def get(self, *args: Any, **lookups: Any) -> "User":
+        """Answer `get(pk=…)`, with which Django loads the user of each session, through `by_id`."""
+        if args or lookups.keys() != {"pk"}:
+            return super().get(*args, **lookups)
+        user = self.by_id(lookups["pk"])
+        if user is None:
+            raise self.model.DoesNotExist
+        return user
 
     def get_by_natural_key(self, username: str | None) -> "User":
         return self.get(folded_name=fold(username or ""))

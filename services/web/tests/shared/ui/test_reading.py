@@ -24,7 +24,8 @@ from board_web.accounts import admission, keys, standing
 from board_web.accounts.models import User
 from board_web.shared.live import badges, filtering
 from board_web.shared.live.feed import encode
-from django.db import connections
+from django.db import connection, connections
+from django.test.utils import CaptureQueriesContext
 from django.urls import URLResolver, get_resolver, resolve
 from page_visitor import PASSWORD, Visitor
 from private_reading import Reading, reading
@@ -148,13 +149,25 @@ def test_caches_keep_audiences_and_revisions_apart(join: Join, guest: Visitor, r
 def test_members_share_nothing_across_scopes_even_if_the_feed_lacks_a_new_policy(
     join: Join, reading: Reading, post_id: str
 ) -> None:
-    staff, member = client_of(int(join("olga", is_staff=True).id), staff=True), client_of(int(join("mina").id))
+    olga, mina = join("olga", is_staff=True), join("mina")
+    staff, member = client_of(int(olga.id), staff=True), client_of(int(mina.id))
     paths = ("/v1/home", f"/v1/threads/{post_id}")
     assert all(b"the minutes" in member.get(path).content for path in paths)
+    assert "the minutes" in mina.get("/").text
     reading.set(boards={1: "staff"})
     for path in paths:
         assert b"the minutes" in staff.get(path).content
         assert b"the minutes" not in member.get(path).content
+    assert "the minutes" in olga.get("/").text and "the minutes" not in mina.get("/").text
+
+
+def test_account_of_a_token_is_read_once_for_each_request(join: Join, reading: Reading) -> None:
+    member = client_of(int(join("mina").id))
+    reading.set(boards={1: "members"})
+    for _ in range(2):
+        with CaptureQueriesContext(connection) as queries:
+            assert member.get("/v1/home").status_code == 200
+        assert sum('"token_generation"' in query["sql"] for query in queries) == 1
 
 
 def test_only_staff_can_read_while_the_policy_is_unknown(join: Join, guest: Visitor, reading: Reading, post_id: str) -> None:

@@ -44,17 +44,17 @@ def reader_of(request: HttpRequest) -> User | None:
     caller = credentials[0] if credentials else None  # Without a valid token, the session decides.
     if caller is None and getattr(getattr(view, "cls", None), "ignores_session", False):
         return None
-    user = _account_of(caller) if caller else user_of(request)
+    user = _account_of(request, caller) if caller else user_of(request)
     return user if user is not None and user.is_active else None
 
 
-def _account_of(caller: Caller) -> User | None:
-    """Return the account of a token. The query is raw SQL, because building it in the ORM would take a third of a cached read."""
-    # Revoking tokens raises the account's `token_generation`. The query also catches a revocation that the Valkey cache lacks.
-    sql = "SELECT * FROM account WHERE id = %s AND token_generation <= %s"
-    user = next(iter(User._base_manager.raw(sql, [caller.id, caller.generation])), None)
-    is_imported_author = user is not None and user.folded_name.startswith("#")  # `User.objects` omits these rows too.
-    return None if is_imported_author else user
+def _account_of(request: HttpRequest, caller: Caller) -> User | None:
+    """Return the account of the request's token, unless the token is revoked."""
+    if not hasattr(request, "token_account"):  # While any board is private, both the middleware and the view ask.
+        request.token_account = User.objects.by_id(caller.id)  # type: ignore[attr-defined]
+    user: User | None = request.token_account  # type: ignore[attr-defined]
+    # Revoking tokens raises the account's `token_generation`. This also catches a revocation that the Valkey cache lacks.
+    return user if user is not None and user.token_generation <= caller.generation else None
 
 
 @receiver(user_logged_in)
