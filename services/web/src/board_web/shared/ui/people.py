@@ -84,6 +84,10 @@ def avatar(user_id: int | str | None, name: str, picture_hash: str) -> SafeStrin
     return format_html('<span class="avatar {}" data-initial="{}" aria-hidden="true"></span>', colour_of(user_id), initial(name))
 
 
+def avatar_of(user: User) -> SafeString:
+    return avatar(user.id, user.name, selectors.people_of([user.id])[user.id].picture_hash)
+
+
 def initial(name: str) -> str:
     """Return the first letter or digit of a name, in upper case."""
     return next((letter for letter in name if letter.isalnum()), name[:1]).upper()[:1]

@@ -4,7 +4,7 @@ Fragments that look the same for everybody are cached, so a list of 40 rows cost
 takes all that it shows as hashable arguments, so that they form the cache key. Times arrive as ISO 8601 strings.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
 from datetime import datetime, tzinfo
 from functools import lru_cache
 from typing import Any, NamedTuple
@@ -24,6 +24,7 @@ from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
 
 from board_web.accounts import admission
+from board_web.accounts.models import User
 from board_web.base.memoize import memoized
 from board_web.base.site import mode
 from board_web.forum.moderation.views.boards import AUDIENCE_NAMES
@@ -31,7 +32,7 @@ from board_web.forum.pages import threads
 from board_web.forum.pages.threads import Entry
 from board_web.forum.pictures import presenting
 from board_web.shared.clients.reader import scope as reader_scope
-from board_web.shared.clients.schemas import Article, Board, Comment
+from board_web.shared.clients.schemas import Article, Board, Comment, PopularArticle
 from board_web.shared.markup import direction, folding
 from board_web.shared.markup import markdown as texts
 from board_web.shared.ui import mention_links, people
@@ -48,7 +49,7 @@ CACHE_BYTES = 16 << 20
 THREADS_BYTES = 4 << 20
 MINUTE, HOUR = 60, 3600
 DAY = 24 * HOUR
-# The fields of a list row and of a comment that the cached templates receive. Any field that they show must be listed.
+# The fields of a list row, of a comment and so on that the cached templates receive. Any field that they show must be listed.
 ROW = (
     "id",
     *POST_HEADINGS,
@@ -84,10 +85,14 @@ COMMENT = (
     "by_staff",
     "warning",
 )
+RANK = ("article_id", "title", "score")
+POST_ACTIONS = ("id", "liked", "like_count", "like_version", "hidden_reason", "locked", "is_emptied")
+EVENT = ("topic", "partition", "offset")
 BOARD = ("id", "name_ko", "name_en", "reading")
 # The fields that determine how a comment looks in its thread.
 IN_THREAD = (*COMMENT, "parent_id", "created_at")
 _ID_PLACEHOLDER = "COMMENT_ID"
+_CSRF_PLACEHOLDER = "CSRF_TOKEN"
 _TEXT_SEPARATOR = '<hr class="next-text">'  # No rendered text contains this, because the sanitizer allows no class on a rule.
 Shown = tuple[tuple[str, Any], ...]  # A dict's items as a hashable tuple.
 Year = tuple[int, tzinfo | None]  # The current year and the site's time zone, on which a formatted date depends.
@@ -123,6 +128,49 @@ def article_rows(items: list[Article], with_boards: bool) -> SafeString:
         for item in items
     ]
     return mark_safe("".join(rows))  # noqa: S308 - rendered templates
+
+
+@register.simple_tag
+def popular_ranks(entries: list[PopularArticle]) -> SafeString:
+    """Render the items of the short ranking beside the home page's list."""
+    language, ranks = _language(), []
+    for entry in entries:
+        board = _hashable_fields(entry["board"], BOARD) if entry["board"] else ()
+        ranks.append(_render("pages/_rank.html", _hashable_fields(entry, RANK), (("board", board),), language))
+    return mark_safe("".join(ranks))  # noqa: S308 - rendered templates
+
+
+@register.simple_tag
+def cached_include(path: str, **arguments: Hashable) -> SafeString:
+    """Like `{% include path with … only %}`, but cached. The template may depend only on its arguments and the language."""
+    return _render(path, (), tuple(arguments.items()), _language())
+
+
+@register.simple_tag(takes_context=True)
+def account_menu(context: template.Context, user: User, unseen: int) -> SafeString:
+    """Render the bell with the number of unseen notifications, and the menu under the member's avatar."""
+    arguments = (
+        ("name", user.name),
+        ("avatar", people.avatar_of(user)),
+        ("is_staff", user.is_staff),
+        ("unseen", unseen),
+        ("has_notifications", "notification" not in settings.SERVICES_OFF),
+    )
+    return _render_with_forms(context, "pages/_account_menu.html", (), arguments)
+
+
+@register.simple_tag(takes_context=True)
+def post_actions(context: template.Context, article: Article, reader: Any, **state: bool) -> SafeString:
+    """Render the buttons and the menu below a post. `state` has `is_mine`, `is_saved` and `is_closed`."""
+    arguments = ("is_member", reader.is_authenticated), ("is_staff", reader.is_staff), ("has_content", bool(article["content"]))
+    fields = _hashable_fields(article, POST_ACTIONS)
+    return _render_with_forms(context, "pages/_post_actions.html", fields, (*arguments, *state.items()))
+
+
+@register.simple_tag
+def event_address(event: Mapping[str, Any], is_linked: bool) -> SafeString:
+    """Render where a post's latest event is in Kafka. `is_linked` adds a link to the record in the console."""
+    return _render("pages/_event.html", _hashable_fields(event, EVENT), (("is_linked", is_linked),), _language())
 
 
 @register.simple_tag
@@ -219,6 +267,15 @@ def _render(path: str, fields: Shown, arguments: Shown, language: str) -> SafeSt
     context = {"item": dict(fields), **dict(arguments)}
     context["board"] = dict(context.get("board", ()))
     return mark_safe(get_template(path).render(context))  # noqa: S308 - a rendered template
+
+
+def _render_with_forms(context: template.Context, path: str, fields: Shown, arguments: Shown) -> SafeString:
+    """Like `_render`, for a template with `{% csrf_token %}`. The cache has a placeholder, and never a visitor's token."""
+    html = _render(path, fields, (*arguments, ("csrf_token", _CSRF_PLACEHOLDER)), _language())
+    placeholder = f'value="{_CSRF_PLACEHOLDER}"'  # A user's text cannot contain this, because its quotes are escaped.
+    if placeholder not in html:  # Reading the token sets a cookie, which would keep a guest's page out of the cache.
+        return html
+    return mark_safe(html.replace(placeholder, format_html('value="{}"', context["csrf_token"])))  # noqa: S308 - both are escaped
 
 
 def _language() -> str:

@@ -6,7 +6,6 @@ from django import template
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from board_web.accounts import selectors
 from board_web.accounts.models import User
 from board_web.base.site.models import Site
 from board_web.forum.pages.templatetags.board import audience, name
@@ -24,7 +23,7 @@ def avatar(who: User | dict[str, Any]) -> SafeString:
     if isinstance(who, dict):
         name = who["writer"] if people.has_name(who) else ""
         return people.avatar(who.get("writer_id"), name, who.get("picture_hash") or "")
-    return people.avatar(who.id, who.name, selectors.people_of([who.id])[who.id].picture_hash)
+    return people.avatar_of(who)
 
 
 @register.filter

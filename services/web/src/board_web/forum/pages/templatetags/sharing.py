@@ -29,10 +29,17 @@ def list_head(request: HttpRequest, title: str, feed: str, board_id: str | None 
     """Render the tags for a list of posts. The link to `feed` is included only if a guest may fetch it."""
     policy = reader.scope().policy
     audience = policy.site if board_id is None else policy.audience_of_board(int(board_id))
-    site, title = current.site, one_line(str(title))
-    meta = {"og:type": "website", "og:title": title, "og:description": site.tagline or site.name}
-    link = format_html('<link rel="alternate" type="application/atom+xml" href="{}" title="{}">\n', feed, title)
-    return (link if audience == EVERYBODY else mark_safe("")) + _tags(site.name, origin_of(request) + request.path, meta)
+    site, address = current.site, origin_of(request) + request.path
+    return _list_head(site.name, site.tagline, address, str(title), feed if audience == EVERYBODY else None)
+
+
+@memoized(CACHE_BYTES)
+def _list_head(site_name: str, tagline: str, address: str, title: str, feed: str | None) -> SafeString:
+    title = one_line(title)
+    tags = _tags(site_name, address, {"og:type": "website", "og:title": title, "og:description": tagline or site_name})
+    if feed is None:
+        return tags
+    return format_html('<link rel="alternate" type="application/atom+xml" href="{}" title="{}">\n', feed, title) + tags
 
 
 @register.simple_tag
