@@ -10,6 +10,7 @@ from zipfile import ZipFile, is_zipfile
 
 import pytest
 from board_rules.text_limits import CONTENT_MAX
+from board_web.accounts import selectors
 from board_web.accounts.models import Departure, User
 from board_web.accounts.services import account_create
 from board_web.club.importing import archives, claims
@@ -19,10 +20,13 @@ from board_web.forum.mail import subscriptions
 from board_web.forum.pictures.adding import attachment_add
 from board_web.forum.pictures.models import Picture
 from board_web.shared.markup import markdown, picture_addresses
+from cachetools import TTLCache
 from django.core.files.storage import default_storage
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.core.management import call_command
 from django.core.management.base import CommandError
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 from django.utils import translation
 from servicekit.outbox.publishing import now
 
@@ -274,3 +278,18 @@ def test_failure_of_the_storage_leaves_no_valid_zip_file(export: Export, kim: Us
     with pytest.raises(CommandError, match="Is a directory"):
         export(post(1, kim, link))
     assert export.data and not is_zipfile(io.BytesIO(export.data))
+
+
+def test_further_texts_of_an_author_take_no_query(export: Export, kim: User, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(selectors, "_known", TTLCache(1, ttl=0))  # As in a long export, a name has expired before its next use.
+
+    def query_count(*records: Json) -> int:
+        with CaptureQueriesContext(connection) as queries:
+            Export(export.directory)(*records)
+        return len(queries)
+
+    first = post(1, kim, "Who comes?")
+    further = [post(2, kim, "Agenda", board_id=COMMITTEE), *(comment(number, kim, "I do", 1) for number in range(3, 13))]
+    query_count(first)  # The first export also loads the site's settings.
+    assert query_count(first) == query_count(first, *further)
+    assert [line["author"] for line in export.lines()] == ["Kim"] * 11

@@ -52,9 +52,10 @@ class Exporter:
 
     def write(self) -> Summary:
         """Raises OSError if the storage of uploads fails."""
+        authors = people.Authors()
         for board in self._spool.boards.values():
             files = BoardFiles(board, self._spool, self._warn)
-            summary = self._write_texts(board, BoardLines(board, files))
+            summary = self._write_texts(board, BoardLines(board, files, authors))
             summary.files = self._write_files(board, files)
             self._summary.boards.append(summary)
         with self._new_text_file("members.csv") as file:

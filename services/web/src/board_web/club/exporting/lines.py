@@ -1,7 +1,6 @@
 """Turns posts and comments into the JSON objects that `importing.json_lines` reads."""
 
 from collections.abc import Iterator
-from functools import lru_cache
 from typing import Any
 
 from board_rules.text_limits import CONTENT_MAX
@@ -13,21 +12,20 @@ from board_web.shared.markup import fences, markdown
 from board_web.shared.markup.picture_addresses import escaped
 from board_web.shared.ui.people import EMPTY_TITLE
 
-AUTHORS_CACHED = 10_000
 NOBODY = "…"  # The author of a placeholder.
 Line = dict[str, Any]
 
 
 class BoardLines:
-    def __init__(self, board: Board, files: BoardFiles) -> None:
+    def __init__(self, board: Board, files: BoardFiles, authors: people.Authors) -> None:
         self._board = board
         self._files = files
-        self._author_fields = lru_cache(AUTHORS_CACHED)(people.author_fields)
+        self._authors = authors
 
     def of_post(self, post: Post) -> Iterator[Line]:
         """Yield the post. If it cannot show its poll's results, a first comment has them."""
-        line = self._common_fields(post) | self._author_fields(post.writer_id)
-        if post.is_emptied or people.has_left(post.writer_id):
+        line = self._common_fields(post) | self._authors.fields_of(post.writer_id)
+        if post.is_emptied or self._authors.has_left(post.writer_id):
             yield line | {"title": EMPTY_TITLE, "text": "", "emptied": True}
             return
         linked = self._files.link(post.content, post.id)
@@ -50,10 +48,10 @@ class BoardLines:
         line = self._common_fields(comment) | {"parent": parent}
         if comment.is_hidden:
             return line | {"author": NOBODY, "text": "*This comment was hidden by staff.*"}
-        if comment.writer_id is None or people.has_left(comment.writer_id):
+        if comment.writer_id is None or self._authors.has_left(comment.writer_id):
             return line | {"author": NOBODY, "text": "*This comment was deleted.*"}
         linked = self._files.link(comment.content, comment.article_id)
-        return line | self._author_fields(comment.writer_id) | {"text": linked.text, "files": linked.paths} | comment.optional
+        return line | self._authors.fields_of(comment.writer_id) | {"text": linked.text, "files": linked.paths} | comment.optional
 
     def _common_fields(self, text: Post | Comment) -> Line:
         kind = "post" if isinstance(text, Post) else "comment"  # Two services make the ids, so a number alone may repeat.

@@ -1,6 +1,7 @@
 """What an export says about people: the authors of texts, and the member list."""
 
 import csv
+from functools import lru_cache
 from typing import IO
 
 from django.utils import timezone
@@ -13,12 +14,21 @@ from board_web.forum.mail.models import Subscription
 from board_web.forum.pages.views.polls import FORMULA
 from board_web.shared.markup.direction import one_line
 
+AUTHORS_CACHED = 10_000
 FORMER_MEMBER = "former member"
 COLUMNS = ("Name", "Email", "Status", "Role", "Joined", "Remark")
 UNCONFIRMED = "unconfirmed address"  # `staff.lists.exclusions` knows the word, so the preview does not select this person.
 
 
-def has_left(user_id: int) -> bool:
+class Authors:
+    """Looks each author up once for a whole export. The cache of `selectors` expires long before most of them write again."""
+
+    def __init__(self) -> None:
+        self.has_left = lru_cache(AUTHORS_CACHED)(_has_left)
+        self.fields_of = lru_cache(AUTHORS_CACHED)(_author_fields)
+
+
+def _has_left(user_id: int) -> bool:
     """Whether the account is deleted. The services may still have its texts for a while, but no page shows them."""
     return selectors.names_of([user_id])[user_id] == selectors.DELETED_ACCOUNT_NAME
 
@@ -30,7 +40,7 @@ def name_of(user_id: int) -> str:
     return name or f"user {user_id}"
 
 
-def author_fields(user_id: int) -> dict[str, str]:
+def _author_fields(user_id: int) -> dict[str, str]:
     """Return the fields of a line that name its author, and by which they can claim it after an import."""
     fields = {"author": name_of(user_id)}
     if address := _confirmed_address(user_id):
