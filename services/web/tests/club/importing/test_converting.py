@@ -661,3 +661,14 @@ def test_archive_that_release_1_4_0_imported_is_neither_duplicated_nor_garbled(b
         assert totals.keys() <= {"count", "checked", "skipped"}
         assert board.texts == before | {board.text("Grüße").id: board.text("Grüße")} and len(board.texts) == len(before)
         assert set(Author.objects.values_list("name", flat=True)) == author_names
+
+
+def test_a_further_message_of_an_author_takes_one_query(board):
+    def query_count(numbers):
+        with CaptureQueriesContext(connection) as queries:
+            board.run("".join(line(id=number, text=f"text {number}") for number in numbers))
+        return len(queries)
+
+    query_count([0])
+    assert query_count(range(1, 22)) - query_count([22]) == 20
+    assert len(board.tree()) == Entry.objects.count() == 23

@@ -22,7 +22,7 @@ from board_web.club.importing.files import AuthorFiles, DryRunFiles, FileStore
 from board_web.club.importing.footers import Footers
 from board_web.club.importing.links import Links
 from board_web.club.importing.message import Message, markdown_of, without_addresses
-from board_web.club.importing.models import NAME_MAX, Entry, digest
+from board_web.club.importing.models import NAME_MAX, Entry, ErasedAuthor, digest
 from board_web.club.importing.quoted_mail import mark_quoted_mail
 from board_web.club.importing.repairing import AWAITS_REPAIR, Repairs
 from board_web.club.importing.report import Report
@@ -78,6 +78,7 @@ class Converter:
         self._threader = Threader(board_id, self.spool, self._repairs, self.report, self._hide_addresses)
         self._footers = Footers()
         self._earlier_address_keys = authors.address_keys()
+        self._has_erased_authors = ErasedAuthor.objects.exists()  # `_convert` also notices an erasure during the import.
         self._checked_claims: set[tuple[int, authors.Identity]] = set()
         self._checked_readers = {"", checked_readers}
         self._links = Links(self.spool, [board_id, *linked_board_ids])
@@ -109,12 +110,17 @@ class Converter:
         if entry is not None and self._repairs.is_finished(entry):
             self.spool.add(spooled, needs_placing=False)
             self.report.totals.skipped += 1
-        elif authors.is_erased(name=message.name, address=message.address, address_key=message.address_key):
+        elif self._is_by_erased_author(message):
             self.report.leave_out(spooled, "staff have erased its author")
         else:
             self.spool.add(spooled, needs_placing=True)
             self.waiting += 1
             self._placements = None  # Any earlier plan lacks this message.
+
+    def _is_by_erased_author(self, message: Message) -> bool:
+        if not self._has_erased_authors:
+            return False
+        return authors.is_erased(name=message.name, address=message.address, address_key=message.address_key)
 
     def _extend_erasure(self, message: Message, entry: Entry | None) -> None:
         """Keep a deleted mail's sender erased. A mail without an id may have a new key, so its entry is sought by its time."""
@@ -149,9 +155,7 @@ class Converter:
         while batch := list(islice(placements, BATCH)):
             self.waiting += len(batch)
             if not self._is_dry_run:
-                with unit_of_work():
-                    for placement in batch:
-                        placement.entry.save()
+                _save_entries([placement.entry for placement in batch])
         return self.spool.placements(start=self._converted_count)
 
     def convert(self) -> None:
@@ -303,6 +307,15 @@ class Converter:
 
     def _is_author(self, address: str) -> bool:
         return self.spool.has_address(address) or digest(address.lower()) in self._earlier_address_keys
+
+
+def _save_entries(entries: list[Entry]) -> None:
+    earlier_entries = [entry for entry in entries if entry.pk]
+    new_entries = [entry for entry in entries if not entry.pk]
+    with unit_of_work():
+        for entry in earlier_entries:
+            entry.save()
+        Entry.objects.bulk_create(new_entries)
 
 
 def _as_markdown(message: Message) -> str:

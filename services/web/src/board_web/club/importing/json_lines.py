@@ -62,6 +62,9 @@ class LineInput(serializers.Serializer[Any]):
         return attrs
 
 
+_LINE_INPUT = LineInput()  # One serves all lines, because building its fields costs more than a validation.
+
+
 class _UnusableFile(Exception):
     """Says why a file is left out. The post shows the reason, so it must not have a path of the server."""
 
@@ -70,10 +73,10 @@ def parse(raw: bytes, directory: Path, charset: str | None = None) -> Message:
     """Return the line's message, with the paths of its files in the resolved `directory`. Raises ValueError."""
     decoder = Decoder(charset)
     given = _given_fields(decoder.text(raw, label=None))
-    form = LineInput(data=given)
-    if not form.is_valid():
-        raise ValueError(json.dumps(form.errors))
-    line = form.validated_data
+    try:
+        line = _LINE_INPUT.run_validation(given)
+    except serializers.ValidationError as error:
+        raise ValueError(json.dumps(error.detail)) from error
     optional = optional_fields.of_line(given)
     message = Message(
         id=line["id"],
@@ -85,7 +88,7 @@ def parse(raw: bytes, directory: Path, charset: str | None = None) -> Message:
         subject=line["title"],
         text=line["text"],
         files=[],
-        problems=[f"the field {name!r} is unknown" for name in given if name not in form.fields and name not in optional],
+        problems=[f"the field {name!r} is unknown" for name in given if name not in _LINE_INPUT.fields and name not in optional],
         is_markdown=line["markdown"],
         is_mail=False,
         is_verbatim=line["verbatim"],
