@@ -21,8 +21,14 @@ from servicekit.runtime import heap
 # Python's default of 700 is made for small programs; Django creates some 200,000 objects before it does anything.
 ALLOCATIONS_BETWEEN_COLLECTIONS = 10_000
 LONG_RUNNING_COMMANDS = {"web", "worker", "jobs", "all_in_one"}
-# Backups, purges and `./board seed` run these beside the whole board, so their memory decides how small a server can be.
-UPKEEP_COMMANDS = {"purge", "republish", "uploads", "import_articles", "import_comments", "import_views"}
+# `./board` runs these beside the whole board, often several in turn. Their start is much of the operator's wait, and their
+# memory decides how small a server can be.
+UPKEEP_COMMANDS = {
+    *("purge", "republish", "rebuild", "load_rows", "uploads"),
+    *("import_archive", "import_boards", "import_articles", "import_comments", "import_views"),
+    *("repair_articles", "repair_comments", "export_archive", "export_articles", "export_comments"),
+    *("tokens", "setup_link", "signup", "invite", "staff", "suspend", "reset_link", "delete_account"),
+}
 # The REST framework imports these if it can, for model fields, a test client and its HTML pages. Together they take 12 MB.
 REST_FRAMEWORK_EXTRAS = ("django.contrib.postgres", "requests", "markdown", "pygments")
 EXIT_SECONDS = 1.0  # How long the exit of a server that has stopped waits for its threads.

@@ -13,6 +13,7 @@ from article.upkeep.exported_boards import Exported, ExportedBoardInput, TooMany
 
 class Command(BaseCommand):
     help = "Create the boards in an export's boards.json, for the board's import command."
+    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("file", type=Path)

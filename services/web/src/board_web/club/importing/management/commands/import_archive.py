@@ -37,6 +37,7 @@ class _Target:
 
 class Command(BaseCommand):
     help = "Write the records of the FILES into the directory WORK. Without FILES, note that the services have added them."
+    requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("work", type=Path)
