@@ -15,6 +15,8 @@ from board_web.club.staff import inviting, member_list
 from board_web.forum.mail import invitation_mail, mail_status, notification_mail, pacing, subscriptions
 from board_web.forum.mail.models import ConfirmationMail, MailBatch
 from django.core.files.uploadedfile import SimpleUploadedFile
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 from mail_server import MailServer
 from page_visitor import PASSWORD, Page, Visitor
 from servicekit.outbox.models import OutboxEvent
@@ -241,3 +243,15 @@ def test_the_mail_has_the_personal_message_and_leads_to_a_valid_name(staff: Visi
     (text,) = running.texts
     assert text.startswith("Bob Hill, ") and {"Our list closes.", "<b>100%</b> of us move."} <= set(text.splitlines())
     assert 'value="Bob Hill"' in Visitor().get(LINK.findall(text)[0]).html
+
+
+def long_list(count: int) -> str:
+    return "Name,Email\n" + "".join(f"Guest {number},guest{number}@example.org\n" for number in range(count))
+
+
+def test_the_invitations_of_a_list_are_stored_together(staff: Visitor) -> None:
+    page = preview(staff, long_list(50))
+    with CaptureQueriesContext(connection) as queries:
+        links = LINK.findall(confirm(staff, page).html)
+    assert len(set(links)) == Invitation.objects.count() == 50
+    assert sum("account_invitation" in query["sql"] for query in queries) == 3  # Those before, the new ones, and their links.

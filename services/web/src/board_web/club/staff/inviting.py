@@ -149,17 +149,20 @@ def _invite(request: HttpRequest, user: User, message: str) -> list[tuple[str, s
     codes = {person: _code(request.POST["key"], person) for person in people}
     sends_mail = smtp.load() is not None
     with standing.deciding(user, by=user):  # It locks the staff's rows, so two confirmations run one after the other.
-        for person in member_list.check(people):
-            fields = {
-                "note": person.name,
-                "email": person.email,
-                "delivery": Delivery.WAITING if sends_mail and person.email else Delivery.LINK,
-                "message": message,
-                "language": request.LANGUAGE_CODE,
-                "created_by": user,
-                "expires_at": now() + admission.PERSONAL_LIFETIME,
-            }
-            Invitation.objects.get_or_create(digest=digest_of(codes[person]), defaults=fields)
+        invitations = [
+            Invitation(
+                digest=digest_of(codes[person]),
+                note=person.name,
+                email=person.email,
+                delivery=Delivery.WAITING if sends_mail and person.email else Delivery.LINK,
+                message=message,
+                language=request.LANGUAGE_CODE,
+                created_by=user,
+                expires_at=now() + admission.PERSONAL_LIFETIME,
+            )
+            for person in member_list.check(people)
+        ]
+        Invitation.objects.bulk_create(invitations, ignore_conflicts=True)  # A form that is sent again has the same codes.
     current.mark_saved(Step.INVITED)
     return _links_to_pass_on(request, codes)
 
