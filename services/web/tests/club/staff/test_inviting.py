@@ -14,6 +14,7 @@ from board_web.accounts.models import Invitation, User
 from board_web.club.staff import inviting, member_list
 from board_web.forum.mail import invitation_mail, mail_status, notification_mail, pacing, subscriptions
 from board_web.forum.mail.models import ConfirmationMail, MailBatch
+from board_web.forum.pages.views.admission import PAGE_SIZE
 from django.core.files.uploadedfile import SimpleUploadedFile
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
@@ -255,3 +256,18 @@ def test_the_invitations_of_a_list_are_stored_together(staff: Visitor) -> None:
         links = LINK.findall(confirm(staff, page).html)
     assert len(set(links)) == Invitation.objects.count() == 50
     assert sum("account_invitation" in query["sql"] for query in queries) == 3  # Those before, the new ones, and their links.
+
+
+def test_unused_invitations_are_listed_in_pages_and_a_button_returns_to_its_page(staff: Visitor) -> None:
+    def listed_ids(page: Page) -> list[str]:
+        return re.findall(r'id="invitation-(\d+)"', page.html)
+
+    confirm(staff, preview(staff, long_list(PAGE_SIZE + 2)))
+    first, second = staff.get("/mod/sign-up"), staff.get("/mod/sign-up?page=2")
+    assert len(listed_ids(first)) == PAGE_SIZE and 'href="/mod/sign-up?page=2#unused"' in first.html
+    renewed_id, revoked_id = listed_ids(second)
+    assert 'name="page" value="2"' in second.html
+    renewed = staff.post("/mod/sign-up/invitations", "/mod/sign-up", link=renewed_id, page="2")
+    assert listed_ids(renewed) == [renewed_id, revoked_id]
+    revoked = staff.post(f"/mod/sign-up/invitations/{revoked_id}/revoke", "/mod/sign-up", page="2")
+    assert listed_ids(staff.get(revoked.location)) == [renewed_id]

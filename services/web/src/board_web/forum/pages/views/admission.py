@@ -3,6 +3,7 @@
 from typing import Any
 
 from django import forms
+from django.core.paginator import Paginator
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse_lazy
 from django.utils.translation import gettext
@@ -23,6 +24,7 @@ from board_web.shared.ui.responses import form_page, see_other
 from board_web.shared.ui.signed_in import for_staff
 
 PAGE = reverse_lazy("pages:admission")
+PAGE_SIZE = 100
 MODES = {
     admission.OPEN: _("Open: everybody can sign up"),
     admission.BY_INVITATION: _("By invitation: only with a link from staff"),
@@ -51,8 +53,9 @@ class InvitationForm(Form):
 
 def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpResponse:
     invitations = admission.unused().select_related("created_by").order_by("delivery", "-id")  # Failed mails come early.
+    page = Paginator(invitations, PAGE_SIZE).get_page(request.POST.get("page") or request.GET.get("page"))
     mode = admission.mode()
-    context |= {"mode_name": MODES[mode], "invitations": invitations, "is_closed": mode == admission.CLOSED}
+    context |= {"mode_name": MODES[mode], "invitations": page, "is_closed": mode == admission.CLOSED}
     return form_page(request, "pages/admission.html", form, **context)
 
 
@@ -101,11 +104,17 @@ def _again(request: HttpRequest) -> HttpResponse:
     path = admission.replace_code(chosen, delivery, expires_at=now() + admission.PERSONAL_LIFETIME, due_at=None)
     if path and delivery == Delivery.LINK:
         return _page(request, InvitationForm(), link=absolute(request, path))
-    return see_other(f"{PAGE}?saved=1#unused")
+    return see_other(f"{_saved_address(request)}#unused")
 
 
 @require_POST
 @for_staff
 def revoke(request: HttpRequest, user: User, invitation_id: int) -> HttpResponse:
     admission.revoke(invitation_id)
-    return see_other(f"{PAGE}?saved=1")
+    return see_other(_saved_address(request))
+
+
+def _saved_address(request: HttpRequest) -> str:
+    """Return the address of the list's page on which a button was pressed."""
+    number = parse_id(request.POST.get("page"))
+    return f"{PAGE}?saved=1&page={number}" if number else f"{PAGE}?saved=1"
