@@ -61,7 +61,7 @@ def test_like_is_noted_after_its_commit_and_before_the_caches_are_told(
     article_id: int, notes: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     key, noted_versions = like_versions.key_of(article_id), []
-    monkeypatch.setattr(changes, "note", lambda _: noted_versions.append(notes.get(key)))
+    monkeypatch.setattr(changes, "note", lambda _, **__: noted_versions.append(notes.get(key)))
     with unit_of_work():
         services.like_store(services.article_for_update(article_id), 7, liked=True)
         assert not notes.exists(key)

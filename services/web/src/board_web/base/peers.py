@@ -8,10 +8,11 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from servicekit.outbox.changes import changes
+from servicekit.outbox.changes import Changes
 
 from board_web.base.valkey_names import PEERS_CHANNEL
 
+_sender = Changes()  # With a circuit breaker of its own, one slow message does not hold back the caches' invalidations.
 _handlers: dict[str, Callable[..., object]] = {}
 
 
@@ -22,7 +23,7 @@ def subscribe(kind: str, handler: Callable[..., object]) -> None:
 
 def send(kind: str, *values: Any) -> int:
     """Publish values that JSON can hold, and return how many processes get them. This blocks until Valkey has answered."""
-    receivers = changes.send("PUBLISH", PEERS_CHANNEL, encode(kind, *values))
+    receivers = _sender.send("PUBLISH", PEERS_CHANNEL, encode(kind, *values))
     return receivers if isinstance(receivers, int) else 0
 
 

@@ -172,7 +172,7 @@ def test_comment_page_is_reused_when_its_etag_is_unchanged(database: Any, monkey
         return Response(body, {"ETag": tag, "Content-Length": "30"})
 
     monkeypatch.setattr(comment_cache, "ask", ask)
-    monkeypatch.setattr(comment_cache, "_cache", LRUCache(1))
+    monkeypatch.setattr(comment_cache, "_cache", LRUCache(comment_cache.CACHE_BYTES))
     # `pop` changes each returned page. That page must be a copy, or else the next 304 would return it without its content.
     contents = [comment_cache.fetch_page("comments", None, {})["items"][0].pop("content") for _ in pages]
     assert (contents, sent_etags) == (["one", "one", "two", "two"], [None, "a", "a", "b"])

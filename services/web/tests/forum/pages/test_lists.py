@@ -263,6 +263,18 @@ def test_failed_load_of_the_boards_is_not_retried_by_every_page(
     assert len(boards.all()) == 6
 
 
+def test_expired_boards_are_loaded_again_but_serve_while_that_hangs(guest: Any, services: BoardServices) -> None:
+    boards = board.Boards()
+    assert len(boards.all()) == 6
+    boards.expire()
+    with boards._lock:  # Another thread is waiting for the article service.
+        assert len(boards.all()) == 6
+    assert services.asked.count(("article", "GET", "/v1/boards")) == 1
+    boards.all()
+    boards.all()
+    assert services.asked.count(("article", "GET", "/v1/boards")) == 2
+
+
 def test_page_is_served_when_other_services_time_out(
     guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -76,7 +76,7 @@ def test_outage_is_not_shared(down: str, join: Join, services: BoardServices) ->
     assert [service for service, _, _ in services.asked] == [down]
 
 
-def test_request_reads_the_feed_once_for_all_its_entries(
+def test_reading_entries_costs_no_probe_beyond_that_of_the_server(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     minji = join("minji")
@@ -85,4 +85,4 @@ def test_request_reads_the_feed_once_for_all_its_entries(
     monkeypatch.setattr(follower, "catch_up_in_thread", catch_up := Mock(wraps=follower.catch_up_in_thread))
     minji.get("/")
     minji.get("/")
-    assert catch_up.call_count == 2
+    assert catch_up.call_count == 0

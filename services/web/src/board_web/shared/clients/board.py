@@ -49,6 +49,7 @@ SHORT_VIEW = {"view": "short"}  # Lists show excerpts, so they do not request wh
 NEWEST = "new"  # The default sort order.
 BOARDS_SECONDS = 60.0  # How long the list of boards is cached.
 BOARDS_RETRY_SECONDS = 2.0
+BOARDS_WAIT_SECONDS = 0.5  # If the article service hangs, only one page waits for its whole timeout.
 # The slugs of the boards that drills (failure experiments) and load tests write to. Menus do not list them.
 DRILLS = "drills"
 MACHINES = (DRILLS, "load")
@@ -419,8 +420,7 @@ class Boards:
         # Refresh at once if the reading policy (who may read which board) is new: another process may have changed a board.
         if (revision := reader.scope().policy.revision) and revision != self._policy_revision:
             self._policy_revision, self._ask_at = revision, 0.0
-        must_wait = not self._items or self._is_expired()  # Otherwise the cached boards serve while another thread refreshes.
-        if self._is_due() and self._lock.acquire(blocking=must_wait):
+        if self._is_due() and self._lock.acquire(timeout=self._wait_seconds()):
             try:
                 self._refresh()
             finally:
@@ -439,6 +439,12 @@ class Boards:
     def expire(self) -> None:
         """Make the next readers wait for a refresh, because a board may have changed. This does not block."""
         self._expiries += 1
+
+    def _wait_seconds(self) -> float:
+        """Return how long to wait for another thread's refresh. After that, the cached boards serve."""
+        if not self._items:
+            return threading.TIMEOUT_MAX
+        return BOARDS_WAIT_SECONDS if self._is_expired() else 0
 
     def _is_expired(self) -> bool:
         return self._loaded_expiries != self._expiries
