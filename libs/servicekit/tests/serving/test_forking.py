@@ -1,13 +1,13 @@
 """Tests that a server's processes share its port and its metrics, and live and die together."""
 
 import os
-import select
 import signal
 import socket
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
+from multiprocessing.connection import wait
 from pathlib import Path
 from typing import Any
 
@@ -73,7 +73,7 @@ def test_no_process_takes_a_whole_burst_of_connections(web: ServiceProcess) -> N
         clients = [stack.enter_context(socket.create_connection((HOST, web.port), timeout=30)) for _ in range(64)]
         for client in clients:
             client.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        wait_until(lambda: select.select(clients, [], [], 0)[0], "the parent to answer")
+        assert wait(clients, timeout=30), "the parent does not answer"
         os.kill(child_of(web), signal.SIGCONT)
         assert all(client.recv(12) == b"HTTP/1.1 200" for client in clients)
         ports = {client.getsockname()[1] for client in clients}
