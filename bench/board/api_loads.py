@@ -13,7 +13,7 @@ from bench.harness.http_load import Tally
 WARM_UP_SECONDS = 0.3
 RESTART_WARM_UP_SECONDS = 1.0
 # On a slow site the passes before a measurement would take minutes. Those after the first may end early.
-PASS_SECONDS_MAX, LATER_PASSES_SECONDS_MAX = 120, 4
+PASS_SECONDS_MAX, LATER_PASSES_SECONDS_MAX = 120, 10
 # Of 50 requests in the mix, one writes a post and ten read the list. The others read the posts in turn.
 MIX_WRITE_EVERY, MIX_LIST_EVERY = 50, 5
 MIX_MEMBERS = 2  # With as many guests, four passes cover all readers.

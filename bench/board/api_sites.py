@@ -93,7 +93,8 @@ class BoardSite(Site):
             return "; ".join(f"{name}={value}" for name, value in browser.cookies.items())
 
     def passes_to_fill_cache(self) -> int:
-        return 4  # Each of four members has then read every post.
+        """Each process of web has a cache of its own, and chance decides which one gets a request."""
+        return 24  # Each of four members has then read every post six times.
 
     def most_popular_id(self) -> str:
         return str(self.board.made("popular", "GET", "popular")["items"][0]["article_id"])
