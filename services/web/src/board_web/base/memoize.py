@@ -19,8 +19,12 @@ LOW_MEMORY_DIVISOR = 8  # Full caches would otherwise take a ninth of the smalle
 
 def capacity(bytes_max: int) -> int:
     """Return the size of a cache in this process. The server's processes share `bytes_max`, down to the low-memory size."""
-    divisor = LOW_MEMORY_DIVISOR if settings.LOW_MEMORY else min(process_count.read(), LOW_MEMORY_DIVISOR)
-    return bytes_max // divisor
+    return min(own_limit(bytes_max), bytes_max // min(process_count.read(), LOW_MEMORY_DIVISOR))
+
+
+def own_limit(limit: int) -> int:
+    """Return a limit that each process has in full, or a part of it in low-memory mode."""
+    return limit // LOW_MEMORY_DIVISOR if settings.LOW_MEMORY else limit
 
 
 def memoized(bytes_max: int) -> Callable[[Callable[P, Text]], Callable[P, Text]]:

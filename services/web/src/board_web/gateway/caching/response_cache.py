@@ -12,12 +12,11 @@ from functools import lru_cache
 from http import HTTPStatus
 
 from cachetools import LRUCache
-from django.conf import settings
 from servicekit.runtime import change_feed
 from servicekit.serving.asgi import Application, Message, Receive, Scope, Send
 from servicekit.telemetry.middleware import count_request
 
-from board_web.base.memoize import LOW_MEMORY_DIVISOR
+from board_web.base.memoize import own_limit
 from board_web.base.networks import network_of
 from board_web.gateway.caching import responses
 from board_web.gateway.caching.feed_follower import follower
@@ -40,7 +39,7 @@ class ResponseCache:
         self._variant_of = variant_of
         self._on_hit = on_hit  # It runs in the event loop, so it must not block.
         self._waiting = 0
-        self._waiting_max = WAITING_MAX // LOW_MEMORY_DIVISOR if settings.LOW_MEMORY else WAITING_MAX
+        self._waiting_max = own_limit(WAITING_MAX)
         # The requests under way that others may wait for, by key.
         self._fetches: dict[Hashable, asyncio.Event] = {}
         # The hashes of keys whose last response was shared. For any other key, waiting would probably be in vain.

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from servicekit.runtime.change_feed import EVERYTHING
 
-from board_web.base.memoize import capacity
+from board_web.base.memoize import own_limit
 
 TTL_SECONDS = 1.0
 LEASED_TTL_SECONDS = 60.0  # The longest life of an entry with a lease.
@@ -246,4 +246,5 @@ class Store:
             del self._usage_by_account[entry.account]
 
 
-store = Store(capacity(BYTES_MAX))
+# Any request may reach any process, so each needs room for all that is being read.
+store = Store(own_limit(BYTES_MAX))
