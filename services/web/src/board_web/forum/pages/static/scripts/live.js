@@ -111,7 +111,7 @@ function showBrokers(brokers) {
 }
 
 // The posts that this page has shown. One that was hidden comes back when it is restored.
-const shownIds = new Set();
+const shownIds = new Set([...document.querySelectorAll("[data-article]")].map((place) => place.dataset.article));
 
 // What is new about an article, wherever it stands on this page.
 function take(id, facts) {
