@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import log_guard
 import pytest
 import requests
 from cached_responses import BYPASS, ENTRY_SECONDS, check_headers, is_hit, part_in_feed
@@ -364,6 +365,10 @@ def test_without_a_working_valkey_there_is_no_hit(scene: Scene, fault: str) -> N
     scene.wait_for_projection(lambda item: item["title"] == "second-title")
     assert {read.send().json()["title"] for read in reads} == {"second-title"}
     warm(reads)
+    # The board is shared. If it has anything private, services refuse older tokens until they have the revoked ones again.
+    log_guard.expect("*", "Valkey does not say which tokens are revoked")
+    wait_until(lambda: scene.board.call("article", "GET", f"articles/{scene.post['id']}", by=AUTHOR).ok, "article")
+    wait_until(lambda: scene.board.call("comment", "GET", f"comments/{scene.comment_id}", by=AUTHOR).ok, "comment")
 
 
 def assert_stale_only_briefly(read: Read, has_changed: Callable[[requests.Response], bool]) -> None:
