@@ -113,10 +113,13 @@ nav:
       - macOS and Windows: docs/platforms.md
   - Operate:
       - Operating a board: docs/operating.md
+      - Backups and repairs: docs/backups.md
+      - Erasing: docs/erasing.md
+      - Brokers and partitions: docs/board-brokers.md
       - Commands: docs/commands.md
       - Docker Compose: docs/compose.md
       - Upgrading: docs/upgrading.md
-      - Upgrading from 0.x: docs/upgrading-from-0.x.md
+      - Older upgrade notes: docs/upgrading-archive.md
       - Changelog: CHANGELOG.md
       - Security policy: SECURITY.md
       - Kubernetes: docs/kubernetes.md

@@ -1,4 +1,4 @@
-"""Tests the procedures of docs/operating.md under Compose: erasure, a public address, backups, a move, and secure mode.
+"""Tests the procedures of the operating guides under Compose: erasure, a public address, backups, a move, and secure mode.
 
 `project` is a running Compose project: `run(...)` runs a Compose command (`attempt` also lets it fail), `board(...)` runs the
 project's `board` command line tool, and `inside(container, ...)` runs a command in a container. `project.addresses()` is a client

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from board_cli.services import ROOT
 
-PAGE = (ROOT / "docs/operating.md").read_text("utf-8")
+PAGE = (ROOT / "docs/backups.md").read_text("utf-8")
 
 
 @pytest.mark.parametrize("is_sound", [True, False])

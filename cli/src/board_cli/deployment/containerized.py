@@ -15,7 +15,7 @@ from board_cli.services import SERVICES, Service
 COMPOSE_RESTORE = "docker compose run --rm -T restore - < FILE"
 COMPOSE_REMEDIES = {
     "resolve host": "start PostgreSQL with: docker compose up --wait postgres",
-    "is not empty": "restore into another project; to replace this one's data, follow Restore in docs/operating.md",
+    "is not empty": "restore into another project; to replace this one's data, follow Restore in docs/backups.md",
 }
 KUBERNETES_REMEDIES = {"is not empty": "restore into a new release that is installed with --set restoring=true"}
 

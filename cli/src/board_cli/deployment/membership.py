@@ -84,6 +84,6 @@ def stored(data: Path) -> Membership | None:
         return None
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise CliError(
-            f"{path}, the list of this board's brokers, cannot be read ({error}); repair it as docs/operating.md describes"
+            f"{path}, the list of this board's brokers, cannot be read ({error}); repair it as docs/board-brokers.md describes"
         ) from error
     return membership
