@@ -122,6 +122,22 @@ def test_a_mail_that_cannot_be_recorded_is_not_sent_until_it_can(club: Club, tri
     assert len(club.new_mail()) == 1
 
 
+def test_of_two_attempts_at_once_the_slower_waits_for_the_faster(
+    club: Club, triggers: Any, monkeypatch: Any, caplog: Any
+) -> None:
+    record = mailer.Mailer._record
+
+    def record_after_another_attempt(self: mailer.Mailer, keys: list[str]) -> list[SentMail]:
+        record(self, keys)
+        return record(self, keys)
+
+    triggers[1]()
+    monkeypatch.setattr(mailer.Mailer, "_record", record_after_another_attempt)
+    assert club.new_mail() == []
+    assert "waits for the server's reply to an earlier attempt" in caplog.text
+    assert "IntegrityError" not in caplog.text and SentMail.objects.filter(waits_until__gt=now()).count() == 1
+
+
 def test_a_missing_table_is_not_taken_for_a_faster_attempt(club: Club, triggers: Any, monkeypatch: Any, caplog: Any) -> None:
     triggers[1]()
     with monkeypatch.context() as patch:

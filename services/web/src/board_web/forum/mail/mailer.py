@@ -104,6 +104,10 @@ class _Backend(EmailBackend):
 
         return Connection
 
+    def describe(self, error: Exception) -> str:
+        """Return the cause of a failure for the operator, without the credentials that the server may have quoted."""
+        return smtp_replies.describe(error, self.username or "", self.password or "")
+
     def abort(self) -> None:
         """Shut down the connection, to interrupt another thread that is waiting on it."""
         with suppress(OSError):
@@ -228,23 +232,18 @@ class Mailer:
         row = task_rows.running.get() if user.id else ""
         keys = [key_of(user, cause) for cause in causes or [f"{what} {row or uuid.uuid4()}"]]
         sent = SentMail.objects.filter(key__in=keys)
+        waiting = Deferred(f"the {what} for user {user.id} waits for the server's reply to an earlier attempt")
         if waits := list(sent.values_list("waits_until", flat=True)):
             if len(waits) < len(keys) or max(waits) > now():
-                raise Deferred(f"the {what} for user {user.id} waits for the server's reply to an earlier attempt")
+                raise waiting
             return True
         message.from_email, recorded = self._sender, list[SentMail]()
         self._backend.is_handed_over, self._backend.before_text = False, lambda: recorded.extend(self._record(keys))
-        credentials = self._backend.username or "", self._backend.password or ""
-        try:
-            self._backend.open()
-            assert self._backend.connection is not None
-            self._backend.connection.ehlo_or_helo_if_needed()
-        except (OSError, UnicodeError) as error:  # A host name that IDNA cannot encode raises UnicodeError.
-            self._note_refusal(error, is_at_login=True)
-            cause = smtp_replies.describe(error, *credentials)
-            raise task_rows.TryAgain(f"{failure_text}: {cause}", cause) from None
+        self._connect(self._backend, failure_text)
         try:
             self._backend.send_messages([message])
+        except IntegrityError:  # A duplicate of this task has recorded the mail since the check above.
+            raise waiting from None
         except OSError as error:
             is_in_doubt = self._backend.is_handed_over and not smtp_replies.is_refusal(error)
             with unit_of_work():
@@ -256,7 +255,7 @@ class Mailer:
             if is_in_doubt:
                 log.warning("the server has not confirmed the %s for user %d, which is not sent again", what, user.id)
                 return True
-            cause = smtp_replies.describe(error, *credentials)
+            cause = self._backend.describe(error)
             concerns_recipient = smtp_replies.concerns_recipient(error)
             if not (concerns_recipient and smtp_replies.is_permanent(error)):
                 self._note_refusal(error, is_at_login=False)
@@ -273,6 +272,17 @@ class Mailer:
             pacing.note_success()
             return True
         return False
+
+    def _connect(self, backend: _Backend, failure_text: str) -> None:
+        """Connect and log in, unless that is done. Raises task_rows.TryAgain, whose message begins with `failure_text`."""
+        try:
+            backend.open()
+            assert backend.connection is not None
+            backend.connection.ehlo_or_helo_if_needed()
+        except (OSError, UnicodeError) as error:  # A host name that IDNA cannot encode raises UnicodeError.
+            self._note_refusal(error, is_at_login=True)
+            cause = backend.describe(error)
+            raise task_rows.TryAgain(f"{failure_text}: {cause}", cause) from None
 
     def _recover_from(self, error: OSError) -> None:
         """Close the connection unless it is known to be usable. The server may have hung up, or be in mid-transaction."""
@@ -303,7 +313,6 @@ class Mailer:
         except DatabaseError as error:
             cast("_Backend", self._backend).abort()  # The server would take QUIT for a line of the text.
             self._close()
-            is_duplicate = isinstance(error, IntegrityError)  # Another attempt was faster.
-            if not (is_duplicate or is_database_outage(error)):
+            if not is_database_outage(error):
                 raise
             raise Deferred(f"a mail could not be recorded ({type(error).__name__})") from None
