@@ -94,3 +94,15 @@ def test_writers_list_and_total_come_from_the_article_service_with_the_readers_t
     assert ([item["id"] for item in page["items"]], page["total"]) == (["90"], 1)
     paths_with_token = {request.path for request in owners.requests if "Bearer " in (request.authorization or "")}
     assert paths_with_token >= {"/v1/articles/slice", "/v1/articles/total"}
+
+
+def test_writers_total_leaves_out_an_emptied_post_that_the_list_leaves_out(feed: Feed, owners: FakeOwners) -> None:
+    kept, emptied = History("90"), History("91", "2")
+    kept.create()
+    emptied.create()
+    emptying = emptied.update()
+    emptying.data["is_emptied"] = True
+    feed.deliver(emptying)
+    owners.know(kept, emptied)
+    page = client_of(7).get("/v1/writers/5/articles").json()
+    assert ([item["id"] for item in page["items"]], page["total"]) == (["90"], 1)

@@ -125,7 +125,8 @@ class PartialList:
             starts_while_full = read.is_full and page.behind is None  # Then the order ACTIVE may be stale, so NEW is served.
             if sort == ACTIVE and read.cutoff is not None and not starts_while_full:
                 return Result(body | self._by_activity(read.cutoff), provenance_of(OWNER, read))
-            body |= self.from_owner(LIKED if sort == LIKED else NEW)
+            owners_page, _ = self._from_owner(LIKED if sort == LIKED else NEW)
+            body |= owners_page
         except Unavailable as error:
             if not page.is_first or not read.found:
                 raise
@@ -133,6 +134,13 @@ class PartialList:
             return Result(body, projection_result.provenance)
         # This page came from the article service alone, so report no lag.
         return Result(body, replace(provenance_of(OWNER, read), lag_ms=0))
+
+    def result_of_owner(self) -> Result:
+        """Build the page, newest first, and its total from the article service alone. Raises Unavailable if that is down."""
+        total = owning_services().count(authorization=self.page.authorization, **self.filters)
+        body, unlisted_count = self._from_owner(NEW)
+        # That service knows nothing of comments, so it also counts the emptied articles that have none left.
+        return Result(body | {"total": total - unlisted_count}, provenance_of(OWNER, self.read))
 
     def _needs_owner(self, sort: str) -> bool:
         """Whether the projection's page may lack articles, because Valkey is full or the page reaches the evicted range."""
@@ -156,8 +164,8 @@ class PartialList:
         )
         return max(self.read.total, old_count + sum(projection_store().count_from(name, cutoff.id) for name in self.names))
 
-    def from_owner(self, sort: str) -> dict[str, Any]:
-        """Fetch the page from the article service, by likes or newest first, and return the fields of the response body."""
+    def _from_owner(self, sort: str) -> tuple[dict[str, Any], int]:
+        """Fetch the page from the article service. Return the response's fields, and the number of articles that they omit."""
         page = self.page
         query: dict[str, Any] = {"by_likes": sort == LIKED, "skip": (page.number - 1) * page.size, "limit": page.size}
         if page.behind is not None:
@@ -166,7 +174,7 @@ class PartialList:
         articles = [article for article, _ in listed]
         cursor = Position(articles[-1]["id"], sort, articles[-1]["like_count"]).cursor() if has_more else None
         items = _listed_items(listed, self.filters.get("board_id"), whole=page.whole)
-        return {"items": items, "next_cursor": cursor, "sort": sort}
+        return {"items": items, "next_cursor": cursor, "sort": sort}, len(listed) - len(items)
 
     def _by_activity(self, cutoff: Cutoff) -> dict[str, Any]:
         """List the articles that were active after the cutoff, and then all others, newest first.

@@ -255,8 +255,7 @@ def articles_of_writer(writer_id: str, page: Page) -> Result:
         partial_list = fallback.PartialList([f"writer:{writer_id}"], {"writer_id": writer_id}, read, page)
         # A writer's index mixes all boards, so only the article service can page through some of them.
         if not page.scope.sees_all:
-            total = owning_services().count(writer_id=writer_id, authorization=page.authorization)
-            return Result(partial_list.from_owner(NEW) | {"total": total}, provenance_of(OWNER, read))
+            return partial_list.result_of_owner()
         if read.is_current and (read.cutoff is not None or read.is_full):
             return partial_list.result(NEW)
     if not read.is_current or not (read.found or read.has_seen_end(ARTICLE_PARTITIONS)):
