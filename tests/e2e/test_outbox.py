@@ -160,7 +160,7 @@ class Shop:
 
     def resend_lost_events(self) -> str:
         """Run the script of the upgrade notes on a copy of the topic, and return its output."""
-        section = PAGE.with_name("upgrading.md").read_text("utf-8").partition("### Find a lost event")[2]
+        section = PAGE.with_name("upgrading-archive.md").read_text("utf-8").partition("### Find a lost event")[2]
         script = re.search(r"^```python\n(.*?)^```", section, re.DOTALL | re.MULTILINE)[1]
         (self._directory / "orders.txt").write_text("".join(f"{json.dumps(event)}\n" for event in self.events()))
         return self.manage("shell", "-c", script)
