@@ -114,7 +114,7 @@ nav:
   - Operate:
       - Operating a board: docs/operating.md
       - Backups and repairs: docs/backups.md
-      - Erasing: docs/erasing.md
+      - Erasing deleted content: docs/erasing.md
       - Brokers and partitions: docs/board-brokers.md
       - Commands: docs/commands.md
       - Docker Compose: docs/compose.md

@@ -15,7 +15,7 @@ ROW = re.compile(
     r"""
     ^\|\ (?P<version>\d+\.\d+\.\d+)
     \ \|\ `?(?P<name>[^|`]*)`?          # The tag or commit, or words such as "next".
-    \ \|\ (?P<cell>(?P<format>\d+).*)   # The number of the data format, and what it adds.
+    \ \|\ (?P<cell>(?P<format>\d+).*)   # The number of the data format, and the formats between two releases.
     \ \|$
     """,
     re.MULTILINE | re.VERBOSE,
