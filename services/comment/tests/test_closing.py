@@ -53,6 +53,15 @@ def test_hidden_reply_to_a_deleted_comment_of_the_author_keeps_a_thread_open(dat
     assert write(OTHER).writer_id == OTHER
 
 
+def test_every_comment_keeps_a_thread_open_if_no_writer_is_named(database: Any) -> None:
+    path, own = PATH.partition("?")[0], write(AUTHOR)
+    assert Client().put(path, headers=service_key.headers()).json() == {"is_closed": False}
+    delete(own)
+    assert Client().put(path, headers=service_key.headers()).json() == {"is_closed": True}
+    with pytest.raises(ArticleGone):
+        write(AUTHOR)
+
+
 def test_only_a_service_closes_a_thread(database: Any) -> None:
     for client in (Client(), client_of(AUTHOR), client_of(6, staff=True)):
         assert client.put(PATH, headers={service_key.HEADER: "guessed"}).status_code == 403

@@ -22,7 +22,7 @@ class Thread(models.Model):
     comment_count = models.PositiveBigIntegerField(default=0)
     comment_version = models.PositiveBigIntegerField(default=0)
     last_comment_at = models.DateTimeField(null=True)  # The time of the newest comment that is neither deleted nor hidden.
-    closed_at = models.DateTimeField(null=True)  # When its author began to delete the article; see `services.thread_close`.
+    closed_at = models.DateTimeField(null=True)  # When the deletion of the article began; see `services.thread_close`.
 
     class Meta:
         db_table = "thread"

@@ -143,15 +143,16 @@ def comment_delete(*, comment_id: int, by: Caller, reason: str = "", if_match: s
             decision_record(decision)
 
 
-def thread_close(*, article_id: int, writer_id: int) -> bool:
-    """Refuse new comments, so that its writer can delete the article. Returns False instead if others have commented.
+def thread_close(*, article_id: int, writer_id: int | None = None) -> bool:
+    """Refuse new comments, so that the article can be deleted. Returns False instead if anybody but `writer_id` has commented.
 
     A concurrent comment needs the same lock, so it is either found here or refused. Hidden comments count. The thread opens again
     after CLOSED_FOR, in case the deletion has failed.
     """
     with unit_of_work():
         thread = thread_for_update(article_id)
-        if Comment.objects.filter(article_id=article_id, deleted=False).exclude(writer_id=writer_id).exists():
+        comments = Comment.objects.filter(article_id=article_id, deleted=False)
+        if (comments if writer_id is None else comments.exclude(writer_id=writer_id)).exists():
             return False
         thread.closed_at = now()
         thread.save(update_fields=["closed_at"])

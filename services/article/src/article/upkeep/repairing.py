@@ -11,6 +11,7 @@ from django.conf import settings
 from rest_framework import serializers
 from servicekit.outbox import publish, unit_of_work
 from servicekit.rest.neighbours import Neighbours
+from servicekit.rest.problems import Unavailable
 from servicekit.upkeep.importing import BATCH, RepairSerializer, StoredText, has_imported_id
 
 from article import audiences, events
@@ -77,13 +78,21 @@ def _correct(article_id: int, fields: dict[str, Any]) -> bool:
 
 
 def _remove(article_id: int) -> None:
-    thread = _neighbours.get(f"{settings.COMMENT_URL}/v1/articles/{article_id}/comment-count")
-    if thread is None or thread["comment_count"] > 0:
+    """Delete the article, unless it has comments or somebody has touched it. A concurrent comment keeps it, or is refused."""
+    articles = Article.objects.filter(id=article_id)
+    if not any(map(_is_untouched, articles)):  # The thread of an article that stays must not be closed.
+        return
+    thread = _neighbours.put(f"{settings.COMMENT_URL}/v1/internal/articles/{article_id}/closed")
+    if thread is None:
+        raise Unavailable("the comment service cannot close a thread; repeat the import when it has been upgraded")
+    if not thread["is_closed"]:
         return
     with unit_of_work():
-        article = Article.objects.select_for_update().filter(id=article_id).first()
-        if article is None:
-            return
-        text = _stored_text(article)
-        if not (text.is_edited or text.is_liked or text.is_moderated):
+        article = articles.select_for_update().first()
+        if article is not None and _is_untouched(article):
             erase(article)
+
+
+def _is_untouched(article: Article) -> bool:
+    text = _stored_text(article)
+    return not (text.is_edited or text.is_liked or text.is_moderated)

@@ -1,4 +1,4 @@
-"""The internal route with which the article service closes a thread, before it deletes an article for its author."""
+"""The internal route with which the article service closes a thread, before it deletes an article for its author or an import."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ from comment import services
 
 
 class ClosingQuery(serializers.Serializer[Any]):
-    writer_id = IdField(help_text="The article's author.")
+    writer_id = IdField(required=False, help_text="The author who deletes the article. Without it, every comment counts.")
 
 
 class ClosingOutput(serializers.Serializer[Any]):
