@@ -235,8 +235,9 @@ class NotificationsView(OwnView):
     def get(self, request: Request) -> Response:
         """List the caller's notifications, grouped by article and kind: unread first, then newest. Nothing is marked as seen."""
         query, member_id = query_of(request, EntryQuery), caller_of(request).id
-        readable = _readable(request)
-        # Count first, so that `up_to` does not cover a notification that arrives after the list was read.
+        # This comes before all other reads, so that `up_to` covers no notification that one of them has missed.
+        arrived = selectors.arrived(member_id)
+        readable = arrived & _readable(request)
         counts = selectors.counts(member_id, readable)
         candidates = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1, only=readable)
         entries, next_cursor = page(candidates, query["page_size"], lambda entry: entry.position)

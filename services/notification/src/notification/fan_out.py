@@ -150,6 +150,7 @@ def _notify(broadcast: Broadcast, member_ids: list[int]) -> None:
     shared = model_sql.column_values(notification)
     del shared["recipient_id"]
     copies = f"SELECT id, {places(shared)} FROM member WHERE id IN ({places(member_ids)}) ORDER BY id"  # noqa: S608 - only placeholders
+    locking.lock_recipients(member_ids)
     execute(f"INSERT INTO notification (recipient_id, {model_sql.quoted(shared)}) {copies}", *shared.values(), *member_ids)
 
 

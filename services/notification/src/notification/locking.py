@@ -3,9 +3,12 @@
 An event about an article or a comment reads and writes the rows of one article, so it locks that article. A new or deleted
 account may concern any article, so its event waits for all other transactions. A transaction takes all its locks before its first
 handler runs, and in a fixed order, so workers cannot deadlock. The fan-out locks the articles of its broadcasts in the same way.
+
+Transactions commit in another order than that of the ids they draw. So one that notifies a member also takes a shared lock, for
+which that member's list waits. Shared locks do not conflict, so these need no order.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from board_events import article, comment, user
 from servicekit.db import advisory_locks
@@ -14,6 +17,8 @@ from servicekit.envelope import Envelope
 from notification.models import ARTICLE, COMMENT, key_of
 
 MEMBERS = "members"  # The name of the global lock. Account events take it exclusively, and all others take it shared.
+# Recipients share this many locks, because PostgreSQL's lock table is small. It is prime, because many snowflake ids end alike.
+RECIPIENT_LOCKS = 251
 
 
 def lock_everything() -> None:
@@ -23,6 +28,20 @@ def lock_everything() -> None:
 def lock_article(key: str, *more_keys: str) -> None:
     advisory_locks.lock([MEMBERS], shared=True)
     advisory_locks.lock([key, *more_keys])
+
+
+def lock_recipients(member_ids: Iterable[int]) -> None:
+    """Call this before inserting notifications for these members, unless the transaction has called `lock_everything`."""
+    advisory_locks.lock(map(_recipient_lock_name, member_ids), shared=True)
+
+
+def wait_for_notifiers(member_id: int) -> None:
+    """Wait for the open transactions that notify this member. Call it outside a transaction, so that the lock ends at once."""
+    advisory_locks.lock([_recipient_lock_name(member_id)])
+
+
+def _recipient_lock_name(member_id: int) -> str:
+    return f"recipients:{member_id % RECIPIENT_LOCKS}"
 
 
 def lock_for(envelopes: Sequence[Envelope], **_: object) -> None:

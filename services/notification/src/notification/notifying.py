@@ -14,7 +14,7 @@ from django.utils import timezone
 from servicekit.db.plain_sql import rows
 from servicekit.ids import is_imported, made_at
 
-from notification import badges, caching, fan_out, model_sql
+from notification import badges, caching, fan_out, locking, model_sql
 from notification.models import (
     ARTICLE,
     BOARD,
@@ -208,6 +208,7 @@ class Notifier:
             notification.is_muted = _is_muted(notification, text.article_id)
         notification.is_seen = notification.is_read = is_history or notification.is_muted
         notification.mail_priority = None if notification.is_read else Priority.PERSONAL
+        locking.lock_recipients([notification.recipient_id])
         model_sql.insert(notification)
         if not notification.is_seen:
             badges.mark_changed(notification.recipient_id)

@@ -18,6 +18,7 @@ from servicekit.db import plain_sql
 from servicekit.db.long_lists import long_list
 from servicekit.rest.problems import NotFound
 
+from notification import locking
 from notification.caching import cached_by_version
 from notification.models import (
     ARTICLE,
@@ -83,6 +84,14 @@ def shown() -> QuerySet[Notification]:
     """Return the notifications that their recipients see, which excludes muted and blocked ones."""
     is_blocked = Exists(Block.objects.filter(member_id=OuterRef("recipient_id"), blocked_id=OuterRef("actor_id")))
     return _existing().filter(~is_blocked, is_muted=False)
+
+
+def arrived(member_id: int) -> Q:
+    """Return a filter for the member's notifications up to the newest one. None that is committed later can match it."""
+    # Without `+ 0`, PostgreSQL may search the primary key backwards, through all other members' notifications.
+    [(newest_id,)] = plain_sql.rows("SELECT COALESCE(MAX(id + 0), 0) FROM notification WHERE recipient_id = %s", member_id)
+    locking.wait_for_notifiers(member_id)  # An open transaction may have drawn a lower id.
+    return Q(id__lte=newest_id)
 
 
 def post_ids(notifications: QuerySet[Notification]) -> list[int]:
