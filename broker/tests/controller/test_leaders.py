@@ -30,6 +30,7 @@ from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, Part
 from tinykraft_wire.protocol.types import UUID
 
 from .cluster import Cluster, outcomes
+from .test_directories import OWN, ask
 
 PREFERRED, UNCLEAN = 0, 1
 
@@ -129,12 +130,25 @@ def test_a_new_disk_is_remembered_while_the_election_waits() -> None:
     state.sessions.open(3, 3, state.now_ms).report([])
     waiting = state.context
     assert changes_with(waiting, None) == []
-    # After AssignReplicasToDirs, the metadata no longer names the lost directory.
-    state.replay([PartitionChangeRecord(**place, directories=[UUID(int=0)] * 3)])
+    ask(state, OWN, 0)  # Broker 1 sends AssignReplicasToDirs for its new directory.
     report(state, {3: (3, 9)})
     context = replace(state.context, waits=waiting.waits)
     (line,) = election_warnings(elect_awaited(context), context)
     assert line.endswith("records may be lost")
+
+
+@pytest.mark.parametrize(("new_disk", "is_enabled", "waits"), [(1, "false", True), (2, "false", False), (1, "true", False)])
+def test_only_the_last_leaders_new_disk_suspends_the_timeout(new_disk: int, is_enabled: str, waits: bool) -> None:
+    state = cluster((NO_LEADER, []), fenced=(3,))
+    directories = [UUID(int=2**99 if replica == new_disk else 100 + replica) for replica in (1, 2, 3)]
+    setting = ConfigRecord(
+        resource_type=TOPIC_RESOURCE, resource_name="t", name="unclean.leader.election.enable", value=is_enabled
+    )
+    state.replay([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), last_known_elr=[1], directories=directories)])
+    state.replay([setting])
+    context = state.context
+    assert changes_with(context, None) == []
+    assert (elect_awaited(replace(context, now_ms=30_000)) == []) is waits
 
 
 @pytest.mark.ci

@@ -12,14 +12,18 @@ import random
 
 import pytest
 from repeats import soak_after
+from tinykraft.metadata.image import NO_LEADER
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest
 
 from .machines import IDS, Machine, Machines
+from .test_roles import shaped
 
 pytestmark = pytest.mark.ci
 METADATA = "/data/__cluster_metadata-0"
 ELECTIONS_MS = 5000  # Long enough for several elections.
+PAST_RECOVERY_MS = 35_000  # Longer than unclean.recovery.timeout.ms.
 
 
 def replace_disk(machine: Machine, files: dict[str, bytes] | None = None) -> None:
@@ -211,3 +215,61 @@ def test_node_misconfigured_as_its_own_quorum_does_not_stop_the_others(caplog: p
     assert machines[1].broker.driver.leader_id in (1, 2)
     assert machines.produce() is ErrorCode.NONE
     assert "node 3 at b3:9093 responded with INCONSISTENT_VOTER_SET" in caplog.text
+
+
+def last_leader_on_a_new_disk(replicas: tuple[int, ...] = (1, 2)) -> Machines:
+    """Return brokers 1 and 2 with the controller 3. Both crash after one record, and the last leader, 1, returns empty."""
+    machines = shaped("bbc", min_insync_replicas="1")
+    machines.start()
+    machines.create("t", replicas)
+    assert machines.produce() is ErrorCode.NONE
+    machines[2].kill()
+    machines.until(lambda: machines.partition().isr == (1,))
+    replace_disk(machines[1])
+    machines.start(1)
+    return machines
+
+
+@pytest.mark.parametrize("controller_restarts", [False, True])
+def test_a_last_leader_on_a_new_disk_waits_for_the_intact_replica(
+    controller_restarts: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    machines = last_leader_on_a_new_disk()
+    if controller_restarts:
+        machines.run(5000)
+        machines[3].kill()
+        machines.start(3)
+    machines.run(PAST_RECOVERY_MS)
+    assert machines.partition().leader == NO_LEADER
+    (line,) = [line for line in caplog.messages if "leader-election --election-type unclean" in line]
+    assert "t-0" in line
+    machines.start(2)
+    machines.wait_until_in_sync()
+    machines.run(1000)
+    logs = [machines[node_id].broker.logs for node_id in (1, 2)]
+    assert [own.logs["t", 0].log_end_offset for own in logs] == [1, 1]
+    assert machines.partition().directories == tuple(own.meta.directory_id for own in logs)
+
+
+def test_an_operator_can_elect_a_last_leader_on_a_new_disk() -> None:
+    machines = last_leader_on_a_new_disk()
+    machines.ask(1, ElectLeadersRequest(election_type=1, topic_partitions=None))
+    assert machines.produce() is ErrorCode.NONE
+
+
+@pytest.mark.parametrize("replicas", [(1,), (1, 2)])
+def test_a_partition_whose_replicas_all_have_new_disks_comes_back(replicas: tuple[int, ...]) -> None:
+    machines = last_leader_on_a_new_disk(replicas)
+    if 2 in replicas:
+        replace_disk(machines[2])
+        machines.start(2)
+    assert machines.produce() is ErrorCode.NONE
+
+
+def test_partitions_without_a_leader_do_not_hold_up_the_assignment_of_others(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tinykraft.node.directory_assignment.REPLICAS_PER_REQUEST", 1)
+    machines = last_leader_on_a_new_disk()
+    machines.create("sole", (1,))
+    replace_disk(machines[1])
+    machines.start(1)
+    machines.until(lambda: machines.partition("sole").directories == (machines[1].broker.logs.meta.directory_id,))

@@ -24,14 +24,14 @@ class Wait(NamedTuple):
     """An unclean election that is waiting for the replicas to report their log ends (see `recovery`).
 
     `usual` is the fallback: the replica that Apache Kafka would elect. With `for_absent`, brokers that are down are awaited too.
-    `has_new_disk` remembers a replaced disk, which the metadata shows only until the broker has assigned its replicas to it.
+    `is_logged` says that the operator was told that it has outlasted its timeout.
     """
 
     leader_epoch: int
     since_ms: int
     usual: int
     for_absent: bool
-    has_new_disk: bool = False
+    is_logged: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,9 +19,10 @@ from tinykraft_wire.protocol.types import UUID, ZERO_UUID
 
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import change_partition, is_active
+from tinykraft.controller.recovery import on_new_disks
 from tinykraft.core import Result
 from tinykraft.metadata.features import metadata_version
-from tinykraft.metadata.image import PartitionImage, TopicImage
+from tinykraft.metadata.image import NO_LEADER, PartitionImage, TopicImage
 from tinykraft.metadata.records import DIRECTORY_RECORDS_SINCE
 
 
@@ -44,7 +45,7 @@ def assign_replicas(
             codes = {}
             for index in (data.partition_index for data in requested.partitions):
                 partition = topic.partitions.get(index) if topic is not None else None
-                codes[index] = _refusal(topic, partition, request.broker_id)
+                codes[index] = _refusal(context, topic, partition, request.broker_id)
                 if topic is not None and partition is not None and codes[index] is ErrorCode.NONE:
                     records += _assign(context, topic, index, request.broker_id, directory.id)
             partitions = [ResponsePartitionData(partition_index=index, error_code=code) for index, code in codes.items()]
@@ -52,11 +53,14 @@ def assign_replicas(
     return Result(response, records)
 
 
-def _refusal(topic: TopicImage | None, partition: PartitionImage | None, broker_id: int) -> ErrorCode:
+def _refusal(context: DecisionContext, topic: TopicImage | None, partition: PartitionImage | None, broker_id: int) -> ErrorCode:
     if topic is None:
         return ErrorCode.UNKNOWN_TOPIC_ID
     if partition is None:
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    if partition.leader == NO_LEADER and broker_id in on_new_disks(context, partition):
+        # The old directory is the only stored sign that the log was lost, which the election needs. The broker asks again.
+        return ErrorCode.LEADER_NOT_AVAILABLE
     return ErrorCode.NONE if broker_id in partition.replicas else ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 

@@ -152,18 +152,40 @@ def election_warnings(records: Iterable[Record], context: DecisionContext) -> li
     """
     lines, resumed = [], []
     for topic, index, leader in _unclean(records, context):
-        if recovery.is_best_possible(context, topic, index, leader) and not recovery.has_new_disk(context, topic, index):
+        has_new_disk = bool(recovery.on_new_disks(context, topic.partitions[index]))
+        if recovery.is_best_possible(context, topic, index, leader) and not has_new_disk:
             resumed.append(f"{topic.name}-{index}")
         else:
             lines.append(f"unclean leader election of {_describe(context, topic, index, leader)}; records may be lost")
     if resumed:
-        named = ", ".join(resumed[:LOGGED_PARTITIONS_MAX])
-        more = f" and {len(resumed) - LOGGED_PARTITIONS_MAX} more" if len(resumed) > LOGGED_PARTITIONS_MAX else ""
         lines.append(
-            f"resuming {named}{more} from the most complete replica after an unclean shutdown; "
+            f"resuming {_listed(resumed)} from the most complete replica after an unclean shutdown; "
             "all committed records are kept, unless a disk failed, or the power while fsync was off"
         )
     return lines
+
+
+def overdue_warnings(context: DecisionContext) -> list[str]:
+    """Return a log line about the elections that still wait after the timeout. Each is named only once."""
+    overdue = []
+    for (topic_id, index), wait in context.waits.items():
+        topic = context.image.topic_by_id(topic_id)
+        if topic is None or wait.is_logged or not recovery.is_overdue(context, wait):
+            continue
+        if topic.partitions[index].leader == NO_LEADER and recovery.has_no_timeout(context, topic.partitions[index], wait):
+            context.waits[topic_id, index] = wait._replace(is_logged=True)
+            overdue.append(f"{topic.name}-{index} ({recovery.describe(context, topic, index)})")
+    line = (
+        f"no leader is elected for {_listed(overdue)}: the last leader has a new disk, and an absent replica may have the only "
+        "copy of acknowledged records. Start the absent brokers, or give those records up with "
+        "`tinykraft leader-election --election-type unclean --topic TOPIC --partition NUMBER`"
+    )
+    return [line] if overdue else []
+
+
+def _listed(names: list[str]) -> str:
+    more = f" and {len(names) - LOGGED_PARTITIONS_MAX} more" if len(names) > LOGGED_PARTITIONS_MAX else ""
+    return ", ".join(names[:LOGGED_PARTITIONS_MAX]) + more
 
 
 def _describe(context: DecisionContext, topic: TopicImage, index: int, leader: int) -> str:

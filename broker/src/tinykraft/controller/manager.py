@@ -294,6 +294,8 @@ class ControllerManager:
         """Retry the pending unclean elections. Heartbeats bring the log ends, and are frequent enough to notice a timeout."""
         if self._waits and self.active:
             self._append_own(leaders.elect_awaited(self._context()))
+            for warning in leaders.overdue_warnings(self._context()):
+                log.warning("%s", warning)
 
     def decides(self, request: type[Request]) -> bool:
         return request in DECISIONS or request.API_KEY in LOADED_LATER or issubclass(request, VoterRequest)

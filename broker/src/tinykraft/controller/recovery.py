@@ -1,17 +1,17 @@
 """Chooses the replica with the most complete log in an unclean election, to lose as few records as possible (docs/adr/0041).
 
 The log of a partition without a leader does not change, and brokers report its end in their heartbeats. The election waits for
-these reports, up to `unclean.recovery.timeout.ms`. Reports and pending elections exist only in memory: a new controller gets the
-reports with the next heartbeats, and waits again. `elections` decides whether an unclean election is allowed at all. This is the
-unclean recovery of KIP-966, which Apache Kafka 4.3 does not implement. `usual` is the replica that Kafka would elect, and
-`acceptable(replica)` says whether a replica may lead now.
+these reports, up to `unclean.recovery.timeout.ms` unless the last leader has lost its disk. Reports and pending elections exist
+only in memory: a new controller gets the reports with the next heartbeats, and waits again. `elections` decides whether an
+unclean election is allowed at all. This is the unclean recovery of KIP-966, which Apache Kafka 4.3 does not implement. `usual` is
+the replica that Kafka would elect, and `acceptable(replica)` says whether a replica may lead now.
 """
 
 from collections.abc import Callable, Mapping
 
 from tinykraft.controller.context import DecisionContext, Wait
 from tinykraft.controller.sessions import LogEnd
-from tinykraft.metadata.image import NO_LEADER, RESERVED_DIRECTORIES, TopicImage
+from tinykraft.metadata.image import NO_LEADER, RESERVED_DIRECTORIES, PartitionImage, TopicImage
 
 TIMEOUT = "unclean.recovery.timeout.ms"
 NO_EPOCH = -1
@@ -47,8 +47,9 @@ def begin_wait(context: DecisionContext, topic: TopicImage, index: int, usual: i
     # If the partition still has a leader, the current decision removes it, which raises the leader epoch.
     epoch = partition.leader_epoch + (partition.leader != NO_LEADER)
     known = context.waits.get((topic.topic_id, index))
-    since_ms = known.since_ms if known is not None and known.leader_epoch == epoch else context.now_ms
-    wait = context.waits[topic.topic_id, index] = Wait(epoch, since_ms, usual, for_absent, has_new_disk(context, topic, index))
+    if known is None or known.leader_epoch != epoch:
+        known = Wait(epoch, context.now_ms, usual, for_absent)
+    wait = context.waits[topic.topic_id, index] = known._replace(usual=usual, for_absent=for_absent)
     return wait
 
 
@@ -59,7 +60,7 @@ def choose(context: DecisionContext, topic: TopicImage, index: int, acceptable: 
     for the reports of all awaited replicas, and then for the best of them to become able to lead.
     """
     awaited = [replica for replica in topic.partitions[index].replicas if _is_awaited(context, replica, acceptable, wait)]
-    is_over = context.now_ms - wait.since_ms >= context.config.value(TIMEOUT)
+    is_over = is_overdue(context, wait) and not has_no_timeout(context, topic.partitions[index], wait)
     if is_over or wait.usual not in awaited or len(awaited) == 1:
         return best_at_hand(context, topic, index, acceptable, wait.usual)
     ends = reports(context, topic, index)
@@ -67,6 +68,16 @@ def choose(context: DecisionContext, topic: TopicImage, index: int, acceptable: 
         return NO_LEADER
     best = _most_complete({replica: ends[replica] for replica in awaited}, wait.usual)
     return best if acceptable(best) else NO_LEADER
+
+
+def is_overdue(context: DecisionContext, wait: Wait) -> bool:
+    timeout_ms: int = context.config.value(TIMEOUT)
+    return context.now_ms - wait.since_ms >= timeout_ms
+
+
+def has_no_timeout(context: DecisionContext, partition: PartitionImage, wait: Wait) -> bool:
+    """Return whether the last leader has lost its log, so that an absent replica may have the only copy of committed records."""
+    return wait.for_absent and wait.usual in on_new_disks(context, partition)
 
 
 def _is_awaited(context: DecisionContext, replica: int, acceptable: Callable[[int], bool], wait: Wait) -> bool:
@@ -90,14 +101,17 @@ def is_best_possible(context: DecisionContext, topic: TopicImage, index: int, le
     return len(ends) == len(partition.replicas) and _most_complete(ends, leader) == leader
 
 
-def has_new_disk(context: DecisionContext, topic: TopicImage, index: int) -> bool:
-    """Return whether a broker has registered without the log directory that held its replica."""
-    partition, brokers = topic.partitions[index], context.image.brokers
-    wait = context.waits.get((topic.topic_id, index))
-    return (wait is not None and wait.has_new_disk) or any(
-        directory.int >= RESERVED_DIRECTORIES and replica in brokers and directory not in brokers[replica].directories
+def on_new_disks(context: DecisionContext, partition: PartitionImage) -> list[int]:
+    """Return the brokers that have registered without the log directory that held their replica.
+
+    The metadata shows this for as long as the partition has no leader, because `directories` records no new directory until then.
+    """
+    brokers = context.image.brokers
+    return [
+        replica
         for replica, directory in zip(partition.replicas, partition.directories, strict=False)
-    )
+        if directory.int >= RESERVED_DIRECTORIES and replica in brokers and directory not in brokers[replica].directories
+    ]
 
 
 def describe(context: DecisionContext, topic: TopicImage, index: int) -> str:

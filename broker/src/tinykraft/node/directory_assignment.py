@@ -5,7 +5,7 @@ registered. This corresponds to Kafka's ``AssignmentsManager``.
 """
 
 from collections.abc import Callable, Iterator
-from itertools import groupby, islice
+from itertools import chain, groupby, islice
 from operator import itemgetter
 from uuid import UUID
 
@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.messages.assign_replicas_to_dirs import (
     TopicData,
 )
 
-from tinykraft.metadata.image import RESERVED_DIRECTORIES
+from tinykraft.metadata.image import NO_LEADER, RESERVED_DIRECTORIES
 from tinykraft.server.services import NodeServices
 
 REPLICAS_PER_REQUEST = 1000
@@ -34,7 +34,8 @@ class DirectoryAssignment:
         self._stopped = False
 
     def start(self) -> None:
-        replicas = islice(self._misplaced(), REPLICAS_PER_REQUEST)
+        # Our controller refuses the partitions without a leader until they have one, so they must not fill the request.
+        replicas = islice(chain(self._misplaced(has_leader=True), self._misplaced(has_leader=False)), REPLICAS_PER_REQUEST)
         topics = [
             TopicData(topic_id=topic_id, partitions=[PartitionData(partition_index=index) for _, index in group])
             for topic_id, group in groupby(replicas, itemgetter(0))
@@ -51,10 +52,12 @@ class DirectoryAssignment:
     def _on_response(self, response: object) -> None:
         self._node.clock.call_at(self._node.clock.monotonic_ms() + PAUSE_MS, self.start)
 
-    def _misplaced(self) -> Iterator[tuple[UUID, int]]:
+    def _misplaced(self, *, has_leader: bool) -> Iterator[tuple[UUID, int]]:
         """Yield the topic id and partition of each own replica in another directory. Reserved ids name no real directory."""
         for topic in self._node.metadata.image.topics.values():
             for index, partition in topic.partitions.items():
+                if (partition.leader != NO_LEADER) != has_leader:
+                    continue
                 # Old metadata versions have no directories.
                 for replica, directory in zip(partition.replicas, partition.directories, strict=False):
                     is_own = replica == self._node.node_id
