@@ -197,6 +197,18 @@ def test_the_next_coordinator_completes_a_deletion(is_created_again):
     assert world.stored() == expected
 
 
+def test_the_next_coordinator_removes_a_deleted_topics_offsets_that_have_no_topic_id():
+    world = World()
+    world.delete_topic()
+    world.run()
+    # The record of an offset with its own retention time has no topic id. These were written before their topic's deletion.
+    value = OffsetCommitValue(offset=5, commit_timestamp=WALL_START_MS, expire_timestamp=WALL_START_MS + MONTH_MS)
+    world.log.add([offset_record("g0", topic, 0, value) for topic in ("t", "kept")])
+    world.elect()
+    world.topics["t"] = NEW
+    assert world.fetched() == world.stored() == {("g0", "kept", 0): 5}
+
+
 def test_tombstones_that_the_log_refuses_are_written_later():
     world = World()
     world.log.refuse = ErrorCode.NOT_ENOUGH_REPLICAS

@@ -34,13 +34,14 @@ class DeletedTopics:
         """Find the deletions that no coordinator has completed, given the (name, id) of the topics of all loaded offsets.
 
         The metadata `image` must be as new as this node's election, so that it has every topic that earlier coordinators knew.
-        An offset without a topic id proves no deletion, and is left to expire.
+        An offset without a topic id proves a deletion only if no topic has its name now.
         """
         for name, topic_id in loaded:
             topic = image.topics.get(name)
-            successor_id = None if topic is None else topic.topic_id
-            if topic_id not in (ZERO_UUID, successor_id):  # ZERO_UUID means that the offset has no topic id.
-                self.deletions[name] = Deletion(successor_id)
+            if topic is None:
+                self.deletions[name] = Deletion()
+            elif topic_id not in (ZERO_UUID, topic.topic_id):  # ZERO_UUID means that the offset has no topic id.
+                self.deletions[name] = Deletion(topic.topic_id)
 
     def note_commit(self, group_id: str, key: TopicPartition) -> None:
         if (deletion := self.deletions.get(key[0])) is not None:
