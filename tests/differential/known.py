@@ -438,6 +438,11 @@ KNOWN = (
         reason="The new epoch fences leaders that have the old state (ADR 0066). Sequences compare no epochs after a reset.",
     ),
     Known(
+        "A recreated share group starts above the deleted one's epoch.",
+        "It starts at 1 again.",
+        reason="The new epoch fences leaders that have the old state (ADR 0066). Sequences compare no epochs after a deletion.",
+    ),
+    Known(
         "Resetting a negative partition of a share group gets `UNKNOWN_TOPIC_OR_PARTITION`.",
         "The whole request fails with an exception.",
         kinds=("AlterShareGroupOffsets error_code: UNKNOWN_SERVER_ERROR on Kafka, NONE here",),

@@ -112,6 +112,8 @@ class ShareGroups(Family):
             self.send("DeleteShareGroupOffsets", group_id=group, topics=[{"topic_name": TOPIC}])
         else:
             self.send("DeleteGroups", groups_names=[group])
+            # A recreated group continues the epochs of the deleted one only here.
+            self.has_equal_epochs &= group != GROUP_ID or bool(self.members)
 
     @action(4)
     def use_coordinator(self) -> None:

@@ -132,7 +132,7 @@ class ShareLeader:
             self._serve()
 
     def _is_own(self, stored: ShareState) -> bool:
-        """Return whether `stored` results from this leader's own writes. Epochs cannot tell, as a recreated group reuses them."""
+        """Return whether `stored` results from this leader's own writes. Epochs cannot tell if Kafka has recreated the group."""
         known = self._confirmed
         if stored.state_epoch != known.state_epoch or not known.start_offset <= stored.start_offset <= self._highest_start:
             return False

@@ -33,7 +33,7 @@ from tinykraft_wire.protocol.messages.share_group_describe import ShareGroupDesc
 from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 
-from ...server.handlers.sharing import configure
+from ...server.handlers.sharing import ACCEPT, Member, acquired, configure
 from ...server.world import Node, codes
 
 DELETE = DeleteGroupsRequest(groups_names=["g"])
@@ -292,7 +292,8 @@ def test_repeated_and_empty_entries_of_admin_requests(node: Node) -> None:
     request = set_start_offset(5)
     request.topics = [*request.topics * 2, alter.AlterShareGroupOffsetsRequestTopic(topic_name="absent")]
     assert [codes(topic.partitions) for topic in node.ask(request).responses] == [["NONE", "NONE"]]
-    assert [group.group_epoch for group in node.ask(ShareGroupDescribeRequest(group_ids=["g"] * 9)).groups] == [1] * 3
+    # The deleted group had the epoch 1.
+    assert [group.group_epoch for group in node.ask(ShareGroupDescribeRequest(group_ids=["g"] * 9)).groups] == [2] * 3
     assert len(node.ask(describe.DescribeShareGroupOffsetsRequest(groups=OFFSETS.groups * 9)).groups) == 3
     topics = [describe.DescribeShareGroupOffsetsRequestTopic(topic_name="t")]
     groups = [describe.DescribeShareGroupOffsetsRequestGroup(group_id="g", topics=topics)]
@@ -374,3 +375,32 @@ def test_a_heartbeat_that_cannot_be_written_still_renews_the_session(node: Node)
     assert codes([node.ask(too_large)]) == ["UNKNOWN_SERVER_ERROR"]
     node.clock.run_until(node.clock.now_ms + 30_000)
     assert codes([node.ask(beat(epoch=epoch))]) == ["NONE"]
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+@pytest.mark.parametrize("creation", [beat("b"), set_start_offset(0)], ids=["a join", "a reset"])
+def test_an_old_consumer_cannot_move_a_recreated_group(node: Node, creation: Any, fails_over: bool) -> None:
+    configure(node, auto_offset_reset="earliest")
+    node.produce("t", b"0", b"1", b"2")
+    node.ask(beat())
+    old = Member(node)
+    assert acquired(old.fetch()) == [(0, 2, 1)]
+    assert old.acknowledge((0, 1, ACCEPT)) == "NONE"
+    node.ask(beat(epoch=-1))
+    assert codes(node.ask(DELETE).results) == ["NONE"]
+    if fails_over:
+        reload(node)
+    node.ask(creation)
+    outcome = old.acknowledge((2, 2, ACCEPT))
+    assert acquired(Member(node, "b").fetch()) == [(0, 2, 1)]
+    assert outcome == "NOT_LEADER_OR_FOLLOWER"
+
+
+def test_only_the_epochs_of_the_latest_deleted_groups_are_kept(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tinykraft.group.shard.DELETED_EPOCHS_MAX", 2)
+    for group_id in "abac":
+        request = set_start_offset(0)
+        request.group_id = group_id
+        node.ask(request)
+        node.ask(DeleteGroupsRequest(groups_names=[group_id]))
+    assert list(node.services.groups.runtime.machine_at(0).shard.deleted_epochs) == ["a", "c"]

@@ -52,8 +52,11 @@ class ModernMembership(Generic[G, M]):
 
     def create(self, group_id: str, before: Sequence[KeyValue] = ()) -> G:
         """Create an empty group. `before` has the tombstones of a group that had the same id."""
-        self.write([*before, self._class(group_id).epoch_record(FIRST_EPOCH, 0)])
+        self.write([*before, self._class(group_id).epoch_record(self._first_epoch(group_id), 0)])
         return self.find(group_id)
+
+    def _first_epoch(self, group_id: str) -> int:
+        return FIRST_EPOCH
 
     def delete(self, group: G, tombstones: Sequence[KeyValue], done: Done) -> None:
         """Delete an empty group. The `tombstones` are its own and those of its offsets."""

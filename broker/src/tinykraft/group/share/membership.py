@@ -41,6 +41,9 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
         super().on_loaded(group)
         self._states.restore(group)
 
+    def _first_epoch(self, group_id: str) -> int:
+        return FIRST_EPOCH + self.shard.deleted_epochs.get(group_id, 0)
+
     def check_room(self, group: ShareGroup, member_id: str) -> None:
         """Raises KafkaError if a new member cannot join now."""
         most = self.node.config.value("group.share.max.size")
