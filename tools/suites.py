@@ -119,7 +119,7 @@ SUITES = (
     Suite("web", "services", "services/web", without=WEB_PAGES),
     Suite("conformance", "conformance", "tests/conformance", CI),
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
-    Suite("model", "end to end", "tests/model", CI),
+    Suite("model", "end to end", "tests/model", FULL),
     Suite("hosts", "hosts", "tests/hosts", SOAK, alone=True),
     Suite("delivery", "delivery", "tests/delivery", CI),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),

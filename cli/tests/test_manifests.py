@@ -57,7 +57,7 @@ def test_a_placeholder_may_have_any_name(tmp_path: Path, placeholder: str, takes
     assert not pattern.fullmatch("/v1/tags/7/8/articles")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("mistake", "message"), [('routes = ["/v1/<tag>"]', "the route '/v1/<tag>' is not allowed"), ("routes = [", "read as TOML")]
 )

@@ -48,7 +48,7 @@ def test_long_work_prints_its_innermost_step_to_standard_error(
         expect("purging (")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_closed_pipe_does_not_end_the_process() -> None:
     """This is the case of `./board up | head -1`."""
     code = """

@@ -142,7 +142,6 @@ def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor:
     assert stored_texts(writer.page) == ["copy", "copy", "original", "original"]
 
 
-@pytest.mark.ci
 def test_restoring_a_draft_never_selects_a_board_with_more_readers(visitor: NewVisitor, club: Club) -> None:
     writer = club.staff(visitor())
     # Whichever of the two boards the draft is from, the staff's board ends up selected. A notice says if the selection changed.
@@ -186,7 +185,6 @@ def test_draft_warns_when_its_board_has_gained_more_readers(visitor: NewVisitor,
     expect_form(form_tab, "", "secret")
 
 
-@pytest.mark.ci
 def test_draft_is_not_offered_to_the_next_account_in_the_same_browser(visitor: NewVisitor) -> None:
     first, second = visitor(), visitor()
     first.join()

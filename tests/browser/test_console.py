@@ -41,7 +41,6 @@ def leader(page: Page) -> int:
     return found[0]
 
 
-@pytest.mark.ci
 def test_map_shows_the_new_leader_after_a_kill_without_layout_shifts(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     page = visitor().open("/console")
     page.evaluate(SHIFTS)

@@ -36,7 +36,6 @@ def produce(config, count):
     assert producer.flush(60) == 0
 
 
-@pytest.mark.ci
 def test_own_group_appears_and_its_lag_is_drawn_and_explained(config, visitor):
     """The fixtures end in reverse order, so the page is closed before its group is deleted."""
     page = visitor(language="en").open("/console")

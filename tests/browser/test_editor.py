@@ -8,7 +8,7 @@ import pytest
 from browser.conftest import NewVisitor
 from playwright.sync_api import expect
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 # The button, the text with its selection in «», and what it becomes.
 MARKED = (
     ("굵게", "a «word »b", "a **word** b"),

@@ -14,7 +14,7 @@ from browser.conftest import NewVisitor
 from browser.visitor import PASSWORD
 from playwright.sync_api import expect
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 
 
 def test_like_keeps_the_url_and_scroll_position(visitor: NewVisitor) -> None:
@@ -44,6 +44,7 @@ def test_reply_form_names_the_parent_author_and_can_be_cancelled(visitor: NewVis
     expect(user.comment_of("첫 댓글").locator("ol")).to_have_count(0)  # The second comment is no reply to the first.
 
 
+@pytest.mark.ci
 def test_a_draft_is_kept_until_it_is_sent(visitor: NewVisitor) -> None:
     """Also when the page is left at once, and when the session has expired by the time that it is sent."""
     user = visitor()

@@ -28,7 +28,6 @@ def press(user: Visitor, code: str, *, composing: bool = False) -> None:
     )
 
 
-@pytest.mark.ci
 def test_shortcuts_read_like_and_reply_with_the_korean_layout(visitor: NewVisitor) -> None:
     user = visitor()
     user.join()

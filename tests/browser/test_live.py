@@ -26,7 +26,6 @@ def watching(user: Visitor, path: str) -> Page:
     return page
 
 
-@pytest.mark.ci
 def test_counts_update_in_another_browser(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
     writer.join()
@@ -120,7 +119,6 @@ def test_new_posts_are_announced_without_moving_the_list(visitor: NewVisitor) ->
     expect(page.get_by_role("link", name="보기")).to_have_count(0)
 
 
-@pytest.mark.ci
 def test_page_catches_up_after_its_stream_reconnects(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
     writer.join()

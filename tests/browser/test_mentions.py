@@ -11,7 +11,7 @@ from browser.conftest import NewVisitor
 from browser.visitor import PASSWORD
 from playwright.sync_api import expect
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 
 
 def test_a_completed_name_is_linked_and_notified(visitor: NewVisitor) -> None:

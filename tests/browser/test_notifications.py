@@ -9,7 +9,7 @@ from browser.conftest import NewVisitor
 from playwright.sync_api import expect
 from waiting import wait_until
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 
 
 def test_comment_updates_the_authors_badge_and_shortcuts_jump_to_new_comments(visitor: NewVisitor) -> None:

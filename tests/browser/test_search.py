@@ -13,7 +13,7 @@ from playwright.sync_api import expect
 from running_board import EmbeddedBoard
 from waiting import wait_until
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]  # the first test also starts the board and fills it
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 
 
 @pytest.mark.parametrize(("script", "width"), [(True, 1280), (False, 360)])

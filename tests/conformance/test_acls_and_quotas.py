@@ -79,6 +79,7 @@ def delivery_error(producer: Producer, topic: str) -> int:
     return errors[0].code() if errors[0] else 0
 
 
+@pytest.mark.full
 def test_user_can_write_and_read_allowed_topics_until_the_acls_are_removed(broker: Guarded, our_tool: Command) -> None:
     broker.create("orders")
     broker.create("secrets")

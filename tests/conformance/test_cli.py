@@ -68,6 +68,7 @@ def both(name: str, target: Target, *arguments: str, about: str = "") -> list[st
     return mine
 
 
+@pytest.mark.full
 def test_topics_tool_matches_kafkas(target: Target) -> None:
     name = target.fresh("cli-topic")
     create = ("--create", "--topic", name, "--partitions", "3", "--config", "retention.ms=86400000")
@@ -103,6 +104,7 @@ def test_topics_tool_creates_a_topic_with_a_replica_assignment(target: Target) -
     assert "PartitionCount: 2" in both("topics", target, "--describe", "--topic", name)[0]
 
 
+@pytest.mark.full
 def test_get_offsets_tool_matches_kafkas(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic(3)
     send(target, topic, [b"x"] * 20)
@@ -130,6 +132,7 @@ def test_delete_records_tool_matches_kafkas(target: Target, make_topic: MakeTopi
         assert other[2].replace("org.apache.kafka.common.errors.OffsetOutOfRangeException: ", "") == mine[2]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("codec", CODECS)
 def test_kafkas_console_consumer_reads_what_our_producer_wrote(target: Target, make_topic: MakeTopic, codec: str) -> None:
     topic = make_topic()
@@ -142,6 +145,7 @@ def test_kafkas_console_consumer_reads_what_our_producer_wrote(target: Target, m
     assert output(ours("console-consumer", target, *consume)) == lines(texts)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("codec", CODECS)
 def test_our_console_consumer_reads_what_kafkas_producer_wrote(target: Target, make_topic: MakeTopic, codec: str) -> None:
     topic = make_topic()
@@ -152,6 +156,7 @@ def test_our_console_consumer_reads_what_kafkas_producer_wrote(target: Target, m
     assert lines(done.stderr) == ["Processed a total of 50 messages"]
 
 
+@pytest.mark.full
 def test_console_tools_handle_keys_headers_and_nulls_like_kafkas(target: Target, make_topic: MakeTopic) -> None:
     """The same lines through both producers become the same records: keys choose the same partitions."""
     properties = ("parse.key=true", "parse.headers=true", "key.separator=|", "null.marker=NULL", "headers.separator=;")
@@ -170,6 +175,7 @@ def test_console_tools_handle_keys_headers_and_nulls_like_kafkas(target: Target,
     assert shown[0] == shown[1]
 
 
+@pytest.mark.full
 def test_console_consumer_reads_one_partition_from_an_offset(target: Target, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
     texts = "".join(f"same:{number}\n" for number in range(10))
@@ -186,6 +192,7 @@ def test_console_consumer_reads_one_partition_from_an_offset(target: Target, mak
     assert not any(line.isdigit() for line in output(theirs("console-consumer", target, *consume, "--timeout-ms", "1000")))
 
 
+@pytest.mark.full
 def test_our_console_consumer_and_kafkas_continue_from_each_others_commits(target: Target, make_topic: MakeTopic) -> None:
     """On exit, a console consumer commits exactly the records that it printed."""
     topic, group = make_topic(), target.fresh("cli-shared")
@@ -198,6 +205,7 @@ def test_our_console_consumer_and_kafkas_continue_from_each_others_commits(targe
     assert row[3:6] == ["12", "12", "0"]  # Committed offset, log end offset and lag.
 
 
+@pytest.mark.full
 def test_consumer_groups_tool_describes_an_active_group_like_kafkas(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(3), target.fresh("cli-members")
     send(target, topic, [b"x"] * 9)
@@ -264,6 +272,7 @@ def test_group_tools_describe_a_group_with_members_of_both_protocols(target: Tar
     assert both("consumer-groups", target, "--validate-regex", "a.*") == ["The regular expression `a.*` is valid."]
 
 
+@pytest.mark.full
 def test_consumer_groups_tool_resets_offsets_like_kafkas(target: Target, make_topic: MakeTopic, tmp_path: Path) -> None:
     topic, group = make_topic(2), target.fresh("cli-reset")
     send(target, topic, [b"x"] * 20)

@@ -193,6 +193,7 @@ def test_log_dirs_tool_lists_every_replica(three: Three) -> None:
     assert (only["broker"], [log["error"] for log in only["logDirs"]]) == (2, [None])
 
 
+@pytest.mark.full
 def test_configs_tool_changes_topic_settings(three: Three) -> None:
     entity = ("--entity-type", "topics", "--entity-name", TOPIC)
     output(theirs("configs", three, "--alter", *entity, "--add-config", "retention.ms=4567"))
@@ -222,6 +223,7 @@ def test_configs_tool_changes_broker_settings(three: Three) -> None:
         assert "Broker-level min.insync.replicas cannot be altered" in refused.stderr or "[node.id]" in refused.stderr
 
 
+@pytest.mark.full
 def test_killed_broker_is_unregistered_rejoins_and_leads_again(three: Three) -> None:
     three.members.kill(3)
     eventually(lambda: "3" not in three.leaders())

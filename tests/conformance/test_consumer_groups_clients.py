@@ -143,6 +143,7 @@ def test_a_static_member_comes_back_to_its_partitions(readers: Readers) -> None:
     assert (readers.owners, readers.revoked["other"]) == (before, revoked)
 
 
+@pytest.mark.full
 def test_a_static_member_whose_join_response_is_lost_gets_its_partitions() -> None:
     """This runs only on our broker, because Apache Kafka 4.3.1 refuses the repeated join (docs/broker.md)."""
     with BrokerProcess(OVERRIDES) as broker, broker.faults() as faults:
@@ -190,6 +191,7 @@ def test_transactional_offset_commit_is_accepted_only_from_a_member(readers: Rea
     producer.abort_transaction(TIMEOUT_SECONDS)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("target", "classic"),
     # Apache Kafka takes the assignments of librdkafka's cooperative assignor for a custom one's, and does not upgrade.
@@ -225,6 +227,7 @@ JAVA = {
 }
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("kafka_jars")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("scenario", JAVA)

@@ -87,11 +87,13 @@ def test_directory_written_by_apache_kafka_has_no_problems(kafkas: Path) -> None
     assert dump_log_problems(kafkas) == []
 
 
+@pytest.mark.full
 def test_directory_written_by_our_broker_has_no_problems(ours: Path) -> None:
     assert len(list((ours / PARTITION).glob("*.log"))) > 2
     assert dump_log_problems(ours) == []
 
 
+@pytest.mark.full
 def test_directory_of_our_killed_broker_has_no_problems(kafka_jars: str, tmp_path: Path) -> None:
     """The files are checked before any restart could repair them."""
     broker = BrokerProcess(overrides=OVERRIDES, directory=tmp_path).start()

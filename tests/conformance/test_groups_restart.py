@@ -51,6 +51,7 @@ def poll_until(consumers: list[Consumer], done: Callable[[], bool]) -> None:
             client.poll(0.05)
 
 
+@pytest.mark.full
 def test_stable_group_survives_a_broker_restart_without_a_rebalance(broker: BrokerProcess) -> None:
     given: tuple[list[set[int]], list[set[int]]] = ([], [])
     members = [consumer(broker, assignments) for assignments in given]
@@ -83,6 +84,7 @@ def test_stable_group_survives_a_broker_restart_without_a_rebalance(broker: Brok
         member.close()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("ending", ["kill", "stop"])
 def test_offsets_and_static_members_survive_a_restart_of_broker_and_member(broker: BrokerProcess, ending: str) -> None:
     given: list[set[int]] = []

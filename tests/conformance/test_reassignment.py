@@ -234,6 +234,7 @@ def test_a_cordoned_broker_gets_no_replicas(three: Three) -> None:
 # kafka-reassign-partitions and `tinykraft reassign-partitions`.
 
 
+@pytest.mark.full
 def test_tool_generates_executes_verifies_and_rolls_back_a_plan(
     three: Three, tool: Callable[..., list[str]], tmp_path: Path
 ) -> None:
@@ -274,6 +275,7 @@ def test_tool_generates_executes_verifies_and_rolls_back_a_plan(
     assert three.run("get-offsets", "--topic", topic) == f"{topic}:0:{RECORDS}\n"
 
 
+@pytest.mark.full
 def test_a_throttled_move_is_listed_described_and_cancelled(three: Three, tool: Callable[..., list[str]], tmp_path: Path) -> None:
     topic = three.create("1:2", filled=True)
     file = plan_file(tmp_path, topic, [1, 3])
@@ -307,6 +309,7 @@ def test_a_move_is_cancelled_through_a_controller(three: Three, tmp_path: Path) 
 # `tinykraft rebalance` and `tinykraft decommission`.
 
 
+@pytest.mark.full
 def test_rebalance_spreads_replicas_and_leaders_over_racks(three: Three, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tinykraft.cli.balancing.mover.MOVES_AT_ONCE", 4)
     topic, other = three.create("2,2,2,2,2,2"), three.create("2,2")
@@ -330,6 +333,7 @@ def test_rebalance_spreads_replicas_and_leaders_over_racks(three: Three, monkeyp
     three.remove_rates()
 
 
+@pytest.mark.full
 @pytest.mark.skipif(sys.platform == "win32", reason="Windows cannot send SIGINT to one process")
 @pytest.mark.parametrize("name", ["SIGINT", "SIGKILL"])
 def test_an_interrupted_rebalance_continues(three: Three, name: str) -> None:
@@ -372,6 +376,7 @@ def test_decommission_empties_a_running_broker(three: Three) -> None:
     assert {broker for replicas in three.replicas(topic) + three.replicas(wide) for broker in replicas} == {1, 2}
 
 
+@pytest.mark.full
 def test_a_dead_broker_stalls_a_move_until_it_is_decommissioned(three: Three) -> None:
     topic, lost = three.create("1:2,3:1"), three.create("3")
     with three.without_broker_3():

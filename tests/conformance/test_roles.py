@@ -26,6 +26,7 @@ def nodes(request: pytest.FixtureRequest) -> Iterator[Nodes]:
         yield made
 
 
+@pytest.mark.full
 def test_clients_see_only_the_broker(nodes: Nodes) -> None:
     metadata = AdminClient(nodes.client().confluent_kafka).list_topics(timeout=TIMEOUT_S)
     assert (list(metadata.brokers), metadata.controller_id) == ([1], 1)

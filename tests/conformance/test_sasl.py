@@ -196,6 +196,7 @@ def round_trip(settings: dict[str, Any], topic: str) -> None:
     assert message.value() == b"record"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("mechanism", "listener"), [("PLAIN", "SECURE"), ("SCRAM-SHA-256", "LOGIN"), ("SCRAM-SHA-512", "SECURE")]
 )

@@ -148,6 +148,7 @@ def cluster() -> Iterator[Cluster]:
         yield started
 
 
+@pytest.mark.full
 def test_state_survives_the_death_of_every_broker_in_turn(cluster: Cluster) -> None:
     """Every broker is killed once, so both the partition's leader and the share coordinator fail.
 

@@ -113,6 +113,7 @@ def data(request: pytest.FixtureRequest, kafka_jars: str, tmp_path_factory: pyte
     shutil.rmtree(home)
 
 
+@pytest.mark.full
 def test_data_directory_passes_dump_log(data: Path) -> None:
     assert dump_log_problems(data) == []
 

@@ -153,6 +153,7 @@ def served_certificate(secured: Secured) -> str:
         return ssl.DER_cert_to_PEM_cert(tls.getpeercert(binary_form=True) or b"")
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("kafka_jars")
 def test_javas_tools_write_read_and_renew_a_certificate(secured: Secured) -> None:
     line = "x" * 200_000

@@ -164,7 +164,6 @@ COMMANDS: dict[str, Callable[[Path], list[str]]] = {
 }
 
 
-@pytest.mark.ci
 @pytest.mark.timeout(600)
 def test_a_copy_is_exact_after_its_workers_and_its_coordinator_were_killed(tmp_path: Path) -> None:
     survive(COMMANDS["librdkafka"](tmp_path), [kill_the_workers, kill_the_coordinator], tmp_path)

@@ -229,7 +229,6 @@ def test_a_topic_can_be_created_again_after_a_refusal(broker, writer: Writer, to
     assert [writer.write(topic, "anew"), writer.write(topic, "later")] == ["0", "1"]
 
 
-@pytest.mark.ci
 def test_librdkafka_goes_on_after_it_has_given_up_a_refused_batch(broker, topic: str) -> None:
     writer = Librdkafka(broker.bootstrap_servers, delivery_timeout_ms=2000)
     with broker.faults() as faults:
@@ -238,7 +237,6 @@ def test_librdkafka_goes_on_after_it_has_given_up_a_refused_batch(broker, topic:
     assert writer.write(topic, "second") == "0"
 
 
-@pytest.mark.ci
 def test_librdkafka_loses_nothing_when_the_isr_grows_between_its_first_batches() -> None:
     with Cluster(3) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0})

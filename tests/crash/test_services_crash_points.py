@@ -27,7 +27,8 @@ from servicekit.consuming.dead_letters import dead_letter_topic
 from servicekit.runtime.crash_points import CRASH_AT, CRASH_MARK, POINTS
 from waiting import wait_until
 
-pytestmark = pytest.mark.ci
+# The two crashes that would repeat an event's effect if it were not deduplicated.
+IN_CI_TIER = ("outbox.after-send-before-mark", "consumer.after-effect-before-commit")
 
 
 class Author:
@@ -159,7 +160,7 @@ def restarts(board: EmbeddedBoard) -> int:
     return sum(process["restarts"] for process in board.processes().values())
 
 
-@pytest.mark.parametrize("way", TRIGGERS)
+@pytest.mark.parametrize("way", [pytest.param(way, marks=pytest.mark.ci if way in IN_CI_TIER else ()) for way in TRIGGERS])
 def test_crash_at_the_point_loses_and_duplicates_nothing(
     board: EmbeddedBoard, crash_switch: CrashSwitch, author: Author, way: str
 ) -> None:
@@ -186,6 +187,7 @@ def test_crash_at_the_point_loses_and_duplicates_nothing(
     AFTERWARDS.get(way, lambda *_: None)(board, author)
 
 
+@pytest.mark.ci
 def test_every_registered_crash_point_has_a_trigger() -> None:
     assert {way.partition(" ")[0] for way in TRIGGERS} == set(POINTS)
 

@@ -191,6 +191,7 @@ def test_projection_lists_a_boards_posts_page_by_page(board: RunningBoard) -> No
         assert second["next_cursor"] is None
 
 
+@pytest.mark.full
 def test_popular_list_ranks_posts_by_likes_and_drops_deleted_ones(board: RunningBoard) -> None:
     articles = [board.post(f"인기글 {number}")["id"] for number in range(3)]
     for article_id, likes in zip(articles, (12, 14, 16), strict=True):

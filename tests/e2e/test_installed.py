@@ -76,7 +76,6 @@ def use(board: InstalledBoard) -> None:
     assert list(board.layout.data.glob("uploads/pictures/*/*.jpg"))
 
 
-@pytest.mark.ci
 def test_root_wheel_runs_a_complete_board(python: Path, tmp_path: Path) -> None:
     use(InstalledBoard(tmp_path, python.with_name("board")))
     for program in ("board", "tinykraft", "tinykraft-celery", "tinykraft-monitor"):
@@ -84,7 +83,6 @@ def test_root_wheel_runs_a_complete_board(python: Path, tmp_path: Path) -> None:
     assert "test needs a checkout" in run(tmp_path, python.with_name("board"), "test").stderr
 
 
-@pytest.mark.ci
 def test_source_code_shown_by_lessons_is_found_in_the_installed_package(python: Path, tmp_path: Path) -> None:
     """The site's Kafka lessons display the source of each drill (failure experiment), so the wheel must make it findable."""
     program = "from board_lessons.source import DRILLS, function; print({bool(function(drill)) for drill in DRILLS.values()})"

@@ -25,7 +25,7 @@ README = Path(__file__).resolve().parents[2] / "services/read-view/README.md"
 # It sets a like count to 99.
 CORRUPTING_COMMAND = re.compile(r"python -c '(import json, redis.*?)' ID$", re.DOTALL | re.MULTILINE)
 # The first test that asks for a board also starts it, and Apache Kafka.
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.timeout(300)
 
 
 @pytest.mark.parametrize("kind", soak_after(1, ["own_board", "apache_kafka_board"]))

@@ -10,8 +10,6 @@ import requests
 from running_board import ANSWER_TIMEOUT_SECONDS, ORIGINS, EmbeddedBoard
 from waiting import wait_until
 
-pytestmark = pytest.mark.ci
-
 RELAYS = ("article worker", "comment worker")
 CONSUMERS = ("read-view worker", "popular worker", "search worker", "notification worker")
 AUTHOR, COMMENTER = 71, 72
@@ -102,7 +100,6 @@ def test_withdrawn_texts_stay_away_when_the_relays_return_before_the_consumers(w
     watch.stays_away_until(lambda: not watch.get("/v1/home").json()["behind_seconds"], "the consumers")
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("workers", [RELAYS, CONSUMERS], ids=["relays", "consumers"])
 def test_withdrawn_texts_stay_away_while_their_owners_are_down(watch: Watch, workers: tuple[str, ...]) -> None:
     board = watch.board
@@ -122,7 +119,6 @@ def test_withdrawn_texts_stay_away_while_their_owners_are_down(watch: Watch, wor
     board.wait_ready()
 
 
-@pytest.mark.full
 def test_a_post_without_comments_is_deleted_whole_while_valkey_hangs(own_board: EmbeddedBoard) -> None:
     for name in ORIGINS:
         own_board.must("restart", name)  # Their successors have never needed the service key.

@@ -69,7 +69,6 @@ def send(board: EmbeddedBoard, operation: dict[str, Any], **options: Any) -> req
     return requests.request(operation["method"], url, headers=headers, timeout=ANSWER_TIMEOUT_SECONDS, **options)
 
 
-@pytest.mark.ci
 def test_every_list_has_a_limit(operations: Operations) -> None:
     lists = {
         (operation["service"], operation["route"], *field["path"]): field["max_length"]
@@ -81,7 +80,6 @@ def test_every_list_has_a_limit(operations: Operations) -> None:
     assert [name for name, limit in lists.items() if limit is None] == [], "use a ListField with a `max_length`"
 
 
-@pytest.mark.ci
 def test_a_list_past_its_limit_gets_one_error(own_board: EmbeddedBoard) -> None:
     for count in (2000, 200_000):
         response = own_board.call("web", "PUT", "blocks", {"user_ids": ["x"] * count})

@@ -123,6 +123,7 @@ def test_an_app_reads_a_thread_marks_it_and_blocks_at_either_port(own_board: Emb
     assert not minji.all()[0]["article_blocked"]
 
 
+@pytest.mark.full
 def test_verify_passes_after_a_member_blocks_another(own_board: EmbeddedBoard) -> None:
     minji, jun = Member(own_board), Member(own_board)
     post = jun.ask("article", "POST", "articles", {"board_id": "1", "title": "제목", "content": f"@{minji.name} 보세요"})["id"]
@@ -133,6 +134,7 @@ def test_verify_passes_after_a_member_blocks_another(own_board: EmbeddedBoard) -
     assert own_board.must("verify").endswith("no difference\n")
 
 
+@pytest.mark.full
 def test_each_comment_notifies_exactly_once_despite_kills_and_a_rebuild(own_board: EmbeddedBoard) -> None:
     minji, jun = Member(own_board), Member(own_board)
     post = minji.post("제목")

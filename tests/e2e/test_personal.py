@@ -5,12 +5,9 @@ The read-view service serves posts from a projection, which follows the events.
 
 import secrets
 
-import pytest
 import requests
 from running_board import EmbeddedBoard
 from waiting import wait_until
-
-pytestmark = pytest.mark.ci
 
 
 def test_operator_resets_a_password_and_deletes_the_account(own_board: EmbeddedBoard) -> None:

@@ -247,6 +247,7 @@ ID_IN_QUERY = {
 CHANGING_HEADERS = {"date", "x-correlation-id", "set-cookie", "content-length", "etag"}
 
 
+@pytest.mark.full
 def test_a_private_post_gets_the_same_responses_as_one_that_never_existed(board: EmbeddedBoard, routes: Routes) -> None:
     club = Club(board, {"Authorization": f"Bearer {board.staff_token()}"})
     post = board.post(board_id=club.new_board("staff")["id"], headers=club.staff)["id"]
@@ -289,6 +290,7 @@ def test_a_private_post_gets_the_same_responses_as_one_that_never_existed(board:
     assert different == {}
 
 
+@pytest.mark.full
 def test_staff_run_a_lesson_and_read_the_console_of_a_private_site(board: EmbeddedBoard) -> None:
     """A lesson runs a Kafka failure experiment (a drill), and the console shows Kafka's state. Both work on a private site."""
     Club(board, {"Authorization": f"Bearer {board.staff_token()}"}).change("PUT", "reading", site="members")

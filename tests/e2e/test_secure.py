@@ -61,7 +61,6 @@ def denials(board: EmbeddedBoard) -> list[str]:
     return [line for log in logs for line in log.read_text().splitlines() if "denied" in line]
 
 
-@pytest.mark.ci
 def test_a_new_public_board_is_secured_and_each_service_has_its_own_rights(tmp_path: Path) -> None:
     log_guard.expect("supervisor", "without https:// passwords cross the network")
     log_guard.expect("broker", "denied WRITE on TOPIC 'article-topic' to 'User:popular'")

@@ -85,7 +85,7 @@ def test_changes_that_no_consumer_had_read_arrive_after_a_start(tmp_path: Path) 
         assert_repaired(board, new)
 
 
-@pytest.mark.parametrize("is_worker_down", [pytest.param(False, marks=pytest.mark.ci), True])
+@pytest.mark.parametrize("is_worker_down", [False, True])
 def test_log_that_goes_back_under_running_services_never_shows_a_removed_post(tmp_path: Path, is_worker_down: bool) -> None:
     expect_lost_data()
     expect_outage("broker")

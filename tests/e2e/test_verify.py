@@ -121,7 +121,6 @@ def changed_row(board: EmbeddedBoard, article_id: str, statement: str) -> Iterat
         database.close()
 
 
-@pytest.mark.ci
 def test_wrong_values_in_valkey_are_found(board: EmbeddedBoard, valkey: "Redis") -> None:
     """The fallback to the article service still shows the missing article, but `X-Source` reveals it."""
     expect_repairs()

@@ -3,11 +3,8 @@
 import re
 from collections import Counter
 
-import pytest
 import requests
 from board_cli.services import SERVICES
-
-pytestmark = pytest.mark.ci
 
 SAMPLE = re.compile(r'(?m)^board_http_requests_total\{.*route="/v1/(.*?)".*\} ([\d.]+)$')
 TRIES = 4

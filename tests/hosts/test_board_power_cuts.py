@@ -112,13 +112,13 @@ def expect_power_cut() -> None:
     log_guard.expect("web*", "waits for the server's reply to an earlier attempt")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("brokers", "seed"), soak_after(1, [*((3, seed) for seed in range(50)), *((1, seed) for seed in range(12))])
 )
 def test_a_power_cut_loses_nothing(machine: Machine, random: Random, brokers: int, seed: int) -> None:
     with running(machine, brokers, random) as run:
-        if seed % 4 in (1, 2):  # Not in the ci tier, because such mail may take minutes after a cut.
+        if seed % 4 in (1, 2):  # Only in the soak tier, because such mail may take minutes after a cut.
             run.ledger.subscribe()
         # A second cut meets logs that the purge has made begin in the middle.
         for _ in range(2 if seed % 5 == 2 else 1):

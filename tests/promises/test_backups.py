@@ -259,7 +259,7 @@ def containers_on_postgresql(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
         yield {name: urls[name] for name in OWNERS}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_postgresql_takes_a_backup_of_sqlite_and_gives_one_of_one_moment(
     containers_on_postgresql: dict[str, str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

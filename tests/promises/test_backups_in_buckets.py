@@ -10,6 +10,7 @@ from promises.test_backups import FIXTURE, board, members
 PICTURE, CONTENT = f"pictures/7/{'a' * 24}-64x48.jpg", bytes(range(256)) * 5000
 
 
+@pytest.mark.full
 def test_a_picture_goes_through_a_bucket(minio: Minio, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     bucket, data = minio.new_bucket(), tmp_path / "data"
     with (tmp_path / "old.zip").open("wb") as file:

@@ -23,7 +23,8 @@ REAL_RUNS = {
     "the newest data": f"tests/promises/test_data.py::test_a_data_directory_opens[format-{NEWEST_FORMAT}]",
     "the documented names": "tests/promises/test_documented.py::test_what_the_last_release_documented_exists",
     "the public API": "tests/promises/test_public_api.py::test_clients_of_the_last_release_keep_working",
-    "an installed wheel": "tests/e2e/test_installed.py::test_root_wheel_runs_a_complete_board",
+    "a power cut": "tests/hosts/test_project_power_cuts.py::test_a_power_cut_loses_no_order_and_no_task",
+    "private posts": "tests/e2e/test_private.py::test_no_route_shows_a_post_to_those_who_may_not_read_it",
     "Compose": "tests/compose/test_compose.py::test_seed_groups_and_verify_commands_work",
 }
 # With these programs replaced, `.ci/run` installs and starts nothing.

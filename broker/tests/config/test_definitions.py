@@ -209,7 +209,7 @@ def test_unsupported_topic_value_is_rejected_by_name(name: str, default: str, te
 SOURCES = Path(config.__file__).parents[1]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_every_setting_is_used_or_listed_in_the_manual_as_without_effect() -> None:
     """Searches the source for each name: a setting that is never read must have a reason in the manual's table."""
     # These files only list settings, so a name in them does not count as being read.

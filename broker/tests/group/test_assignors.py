@@ -44,7 +44,7 @@ def flat(assignment):
     return {(topic, partition) for topic, partitions in assignment.items() for partition in partitions}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("name", ASSIGNORS)
 @settings(max_examples=40)
 @given(groups())

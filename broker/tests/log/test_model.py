@@ -173,7 +173,7 @@ class Model:
         assert self.disk.failures == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @settings(max_examples=150)
 @given(st.lists(STEPS, max_size=25))
 def test_log_matches_the_model_after_any_sequence_of_steps(steps: list[Step]) -> None:

@@ -118,7 +118,7 @@ def test_full_disk_rejects_appends_and_keeps_existing_records() -> None:
     assert len(records(disk.open())) == 61
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("left", range(0, 400, 7))
 def test_a_roll_on_a_full_disk_happens_whole_or_not_at_all(left: int) -> None:
     disk = Disk()

@@ -101,7 +101,7 @@ def test_killed_process_loses_nothing() -> None:
     assert log_indexes[:-1] == indexes[:-1]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("point", ["none", "old", "newest"])
 def test_the_torn_tail_is_cut_at_every_byte(point: str) -> None:
     """The last batch is cut at each byte in turn. Earlier batches must remain, and the log must accept appends."""

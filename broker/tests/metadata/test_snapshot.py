@@ -122,7 +122,7 @@ def without_registration_offsets(image: MetadataImage) -> MetadataImage:
     return replace(image, brokers={node_id: replace(broker, registered_at=-1) for node_id, broker in image.brokers.items()})
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @given(images())
 def test_random_image_survives_a_snapshot_round_trip(image: MetadataImage) -> None:
     again = rebuilt(image)

@@ -164,7 +164,7 @@ class SmallFile:
         self._file.close()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_file_sender_sends_only_as_fast_as_the_peer_reads(implementation: Implementation, pair: Pair, tmp_path: Path) -> None:
     """The file's bytes bypass the transport's write buffer."""
     content = random.randbytes(OVERFLOW_BYTES)
@@ -243,7 +243,7 @@ def test_paused_reader_gets_no_data_until_it_resumes(implementation: Implementat
     implementation.run_until(lambda: pair.server.received == b"late")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_writer_is_paused_while_the_other_does_not_read(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
     data = random.Random(7).randbytes(OVERFLOW_BYTES)
@@ -271,7 +271,7 @@ def test_write_buffer_limits_can_be_raised_and_are_validated(implementation: Imp
         pair.client.transport.set_write_buffer_limits(high=1, low=2)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_close_sends_buffered_data_first(implementation: Implementation, pair: Pair) -> None:
     data = random.Random(8).randbytes(OVERFLOW_BYTES)
     pair.server.transport.pause_reading()

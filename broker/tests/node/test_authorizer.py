@@ -53,7 +53,7 @@ def test_every_broker_forwards_the_clients_principal_and_host() -> None:
     assert machines[follower].broker.authorizer.allows(callers[0], CREATE_TOPIC, "t")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_nodes_that_are_no_super_users_form_no_cluster_and_the_log_says_why(caplog: pytest.LogCaptureFixture) -> None:
     machines = Machines(**(GUARDED | {"super_users": "User:admin"}))
     for node_id in IDS:

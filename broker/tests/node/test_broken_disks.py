@@ -110,7 +110,7 @@ def test_votes_and_metadata_do_not_wait_for_the_fsyncs_of_partitions(machines: M
     assert machines.time.now_ms - began < 1000
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("spare", [0, 1, 3])
 def test_log_files_are_closed_to_free_descriptors(machines: Machines, spare: int) -> None:
     """The process has at most a few descriptors left, as if connections had taken the rest."""

@@ -259,7 +259,7 @@ def test_multi_node_cluster_requires_a_cluster_id() -> None:
         machine.node().start(machine.on_ready)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_node_does_not_become_ready_without_a_majority() -> None:
     machine = Machine(1, 3)
     node = machine.node(CLUSTER_ID)

@@ -76,7 +76,7 @@ def test_broker_that_restarts_before_it_is_probed_rejoins_quickly(machines: Mach
     machines.wait_until_in_sync()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("order", list(permutations(IDS)))
 def test_cluster_recovers_when_all_brokers_crash_and_restart_in_any_order(machines: Machines, order: tuple[int, ...]) -> None:
     """After unclean stops no replica is eligible, so the last known leader leads with what its disk has kept."""

@@ -94,7 +94,7 @@ def test_request_is_retried_after_a_lost_connection_or_a_failover(machines: Mach
     machines.until(lambda: "second" in machines[asking].broker.metadata.image.topics)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     "request_",
     [

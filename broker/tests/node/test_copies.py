@@ -44,7 +44,7 @@ def registrations(machines: Machines) -> dict[int, tuple[int, bool]]:
     return {node_id: (broker.epoch, broker.fenced) for node_id, broker in known.items()}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("started", "quorum"), [(IDS, IDS), ((2, 3), IDS), ((1,), (1,)), ((2,), (2,))])
 @pytest.mark.parametrize("is_running", [True, False])
 def test_copies_and_their_clients_never_reach_the_original(
@@ -98,7 +98,7 @@ def test_a_backup_is_restored_in_the_place_of_its_node(machines: Machines) -> No
     machines.until(lambda: restored.ready)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("content", [b"", b"\0\xff", b"[]", b'{"directory": 1, "formatted_ms": 1, "own": 1, "others": 1}'])
 def test_damaged_location_file_is_rewritten(machines: Machines, content: bytes) -> None:
     path = f"/data/{last_location.FILE}"
@@ -129,7 +129,7 @@ def test_a_second_process_does_not_take_the_registration_of_a_live_broker(machin
     assert machines.produce() is ErrorCode.NONE
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_node_that_has_moved_alone_and_becomes_the_controller_fences_nobody(caplog: pytest.LogCaptureFixture) -> None:
     """The node restarts with a new advertised address. Several seeds are tried, so that it wins the election in some."""
     elected = 0

@@ -65,6 +65,7 @@ def write_to_all(**producer: int) -> ProduceRequest:
     return ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[TopicProduceData(name="t", partition_data=parts)])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("replicas", "is_idempotent", "calls_max"),
     [

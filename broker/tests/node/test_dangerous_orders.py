@@ -33,7 +33,7 @@ def cut_off(machines: Machines, node_id: int, *others: int) -> None:
 # Two of three at once.
 
 
-@pytest.mark.ci
+@pytest.mark.full
 # Every order, and each survivor with both kinds of death.
 @pytest.mark.parametrize(
     ("survivor", "first", "last", "mode"), [(*order, mode) for order, mode in zip(permutations(IDS), cycle(["process", "torn"]))]
@@ -202,7 +202,7 @@ def checkpoints(machine: Machine) -> dict[str, bytes]:
     return {name: machine.storage.read(f"/data/{name}") for name in (RECOVERY_POINTS, HIGH_WATERMARKS)}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("intact", IDS)
 @pytest.mark.parametrize("away", ["cut off", "stopped"])
 def test_partition_waits_for_the_only_intact_replica_while_the_others_restart(machines: Machines, intact: int, away: str) -> None:

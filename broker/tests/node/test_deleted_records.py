@@ -75,7 +75,7 @@ def test_pending_deletion_fails_when_the_leader_changes(three: Machines) -> None
     assert codes == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("others", ["asked", "idle"])
 def test_without_fsync_deleted_records_stay_deleted_after_all_brokers_crash(others: str) -> None:
     """The leader stores the new start offset at once, and followers with their next flush, which only "idle" waits for."""

@@ -110,7 +110,7 @@ def test_markers_and_aborted_offsets_are_compacted_too(machine: Machine) -> None
     assert offsets(started(machine)) == {0: COMMITS - 2}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("committed", [True, False])
 def test_an_open_transaction_outlives_any_number_of_commits(machine: Machine, *, committed: bool) -> None:
     broker = started(machine)
@@ -182,7 +182,7 @@ def test_a_marker_is_fsynced_within_seconds(machine: Machine) -> None:
     assert log_of(broker).persisted_end_offset == 2
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> None:
     three = Three(offsets_topic_replication_factor="3", **SETTINGS)
     three.nodes[1].services.groups.ensure_topic()
@@ -235,7 +235,7 @@ def is_in_sync(leader: Broker) -> bool:
     return not leader.services.replicas.is_under_replicated((CONSUMER_OFFSETS, 0))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() -> None:
     """Otherwise a replica that loses the marker in a power cut would commit the aborted offset with the next transaction."""
     three, leader, away = coordinated_by_three(**WITHOUT_FSYNC)
@@ -264,7 +264,7 @@ def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() 
     assert 1 not in markers(leader)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_markers_kept_during_an_outage_are_removed_soon_after_it() -> None:
     """Compaction must not wait until as much has been written again."""
     three, leader, away = coordinated_by_three()

@@ -61,7 +61,7 @@ def assert_prompt(machines: Machines) -> None:
     assert len(machines.partition().isr) == len(IDS)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("version", "session_epoch", "later_by"),
     [

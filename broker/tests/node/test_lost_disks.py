@@ -99,6 +99,7 @@ def test_a_power_cut_right_after_the_first_vote_does_not_leave_an_empty_voter(se
     machines.start(1, 2)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("restarts", [False, True])
 def test_voter_with_an_empty_disk_does_not_elect_a_node_that_may_lack_metadata(
     machines: Machines, caplog: pytest.LogCaptureFixture, *, restarts: bool
@@ -136,6 +137,7 @@ def restart_controller(machines: Machines) -> None:
     machines.start(controller)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("elections", "topics"),
     [

@@ -95,7 +95,7 @@ def test_leader_election_is_counted(monitors: Monitors) -> None:
     assert sorted(monitors.all("tinykraft_leader_elections_total")) == [0, 1]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_blocked_event_loop_shows_in_the_loop_delay(monitors: Monitors) -> None:
     machine = monitors.machines[1]
     machine.clock.pause()
@@ -108,7 +108,7 @@ def test_blocked_event_loop_shows_in_the_loop_delay(monitors: Monitors) -> None:
     assert monitors.metrics(1)[name] == 0
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_slow_disk_shows_in_the_flush_time(monitors: Monitors) -> None:
     machines = monitors.machines
     name = "kafka_log_logflushstats_logflushrateandtimems{lane=quorum,quantile=0.99}"

@@ -102,6 +102,7 @@ def ask_and_expect_on_disk(machines: Machines, node_id: int, request: Request) -
     return response
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("acks", [1, -1])
 def test_first_record_of_a_new_partition_survives(cluster: Machines, acks: int) -> None:
     assert cluster.produce(acks=acks) is ErrorCode.NONE
@@ -127,6 +128,7 @@ def test_readers_see_only_what_every_replica_has_fsynced(cluster: Machines) -> N
     assert {partition.log.persisted_end_offset for partition in replicas} == {1}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("acks", [1, -1])
 def test_record_whose_fsync_fails_is_not_acknowledged(cluster: Machines, acks: int) -> None:
     assert cluster.produce() is ErrorCode.NONE
@@ -138,6 +140,7 @@ def test_record_whose_fsync_fails_is_not_acknowledged(cluster: Machines, acks: i
     assert partition.high_watermark == 1
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("offset", [2, 3], ids=["within a segment", "all segments"])
 def test_deleted_records_stay_deleted(cluster: Machines, offset: int) -> None:
     for _ in range(3):
@@ -180,6 +183,7 @@ def test_assignment_of_a_group_is_on_disk_at_the_response(cluster: Machines) -> 
     assert ask_and_expect_on_disk(cluster, node_id, sync).assignment == b"all"
 
 
+@pytest.mark.full
 def test_committed_transaction_is_completed_after_the_cut(cluster: Machines) -> None:
     node_id = coordinator(cluster, "x", TRANSACTION)
     cluster.ask(node_id, InitProducerIdRequest(transactional_id=None))  # The broker needs a block of producer ids first.

@@ -57,7 +57,7 @@ def assert_nobody_is_fenced(machines: Machines, caplog: pytest.LogCaptureFixture
     assert machines.partition().isr == IDS
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("ports", [PORTS, PORTS[:1], PORTS[1:]], ids=["both", "clients", "controller"])
 def test_broker_at_its_connection_limit_is_not_fenced(ports: tuple[int, ...], caplog: pytest.LogCaptureFixture) -> None:
     """Clients open one connection more than max.connections. The oldest is evicted, and other nodes can always connect."""
@@ -84,7 +84,7 @@ def test_slow_dns_fences_no_broker(machines: Machines, lookup_ms: int, caplog: p
     assert_nobody_is_fenced(machines, caplog)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("error", [AGAIN, UNKNOWN], ids=["again", "unknown"])
 @pytest.mark.parametrize("lookup_ms", [0, 5000])
 def test_failing_dns_fences_no_broker(

@@ -39,6 +39,7 @@ def test_the_rate_holds_for_batches_larger_than_it(sides: str) -> None:
     assert throttled(sides, batch_bytes=2 * RATE, batches=2, t=(1,)).move(t=[2]) == pytest.approx(4000, rel=0.1)
 
 
+@pytest.mark.full
 @on_each_side
 def test_partitions_share_the_rate_and_take_turns(sides: str) -> None:
     cluster = throttled(sides, batches=20, **dict.fromkeys("abcd", (1,)))
@@ -56,6 +57,7 @@ def test_leaders_share_the_rate_of_their_follower() -> None:
     assert throttled("follower", a=(1,), b=(2,)).move(a=[3], b=[3]) == pytest.approx(6000, rel=0.1)
 
 
+@pytest.mark.full
 @on_each_side
 def test_empty_partitions_do_not_wait_for_each_other(sides: str) -> None:
     cluster = throttled(sides, batches=0, **dict.fromkeys("abcdef", (1,)))
@@ -74,6 +76,7 @@ def test_a_move_ends_under_load_and_no_write_waits_for_it(sides: str) -> None:
     assert cluster.time.now_ms - began_ms == pytest.approx(6000, rel=0.1)
 
 
+@pytest.mark.full
 @on_each_side
 @pytest.mark.parametrize(("in_sync_share", "left_share"), [(0.5, 0.5), (3, 0.1)])
 def test_in_sync_replicas_use_up_the_rate_but_starve_nobody(sides: str, in_sync_share: float, left_share: float) -> None:
@@ -88,6 +91,7 @@ def test_in_sync_replicas_use_up_the_rate_but_starve_nobody(sides: str, in_sync_
     assert cluster.replica(2).log.size_bytes == pytest.approx(10 * RATE * left_share, abs=40_000)
 
 
+@pytest.mark.full
 @on_each_side
 @pytest.mark.parametrize("change", ["raised", "deleted", "another replica listed"])
 def test_changing_the_throttle_resumes_a_stalled_move(sides: str, change: str) -> None:

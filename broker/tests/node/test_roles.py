@@ -66,6 +66,7 @@ def failover_ms(machines: Machines, *victims: int) -> int:
     return machines.time.now_ms - began
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("shape", ["bbbc", "bbbbccc", "bbx", "bxxx", "xbbcc", "xxxxx"])
 def test_writes_resume_at_once_after_the_leader_is_killed(shape: str) -> None:
     machines = running(shaped(shape))

@@ -222,7 +222,7 @@ def test_limit_of_open_files_is_raised_before_the_loop_starts(tmp_path: Path, mo
     assert limits[0] > FEW_FILES
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_signal_stops_the_broker_cleanly(tmp_path: Path, number: signal.Signals) -> None:
     with process(tmp_path / "data", "stop") as running:
@@ -243,7 +243,7 @@ def test_a_second_signal_ends_a_stop_that_hangs(tmp_path: Path) -> None:
     assert running.returncode == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("how", ["thread", "thread that hangs"])
 def test_a_thread_that_fails_ends_the_process(tmp_path: Path, how: str) -> None:
     """Also when the loop waits for another thread, which does not end."""

@@ -99,7 +99,7 @@ def test_a_write_outlives_the_death_of_its_coordinator() -> None:
     assert scene.read().batches == [(1, 1, 2, 1), (3, 3, 2, 1)]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_without_a_coordinator_every_call_eventually_fails() -> None:
     scene, ended = Scene(), []
     for node_id in set(IDS) - {scene.asker}:

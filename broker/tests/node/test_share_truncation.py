@@ -117,7 +117,7 @@ def after_a_cut(*accepted: int, restarts: int = 0) -> Queue:
     return queue
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("restarts", [0, 1])
 def test_records_written_before_the_first_fetch_are_delivered_and_only_once(restarts: int) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=restarts)
@@ -142,7 +142,7 @@ def test_records_accepted_before_the_truncation_point_stay_accepted() -> None:
     assert queue.work() == [0, 3, 4, 5]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("restarts", "written"), [(0, 2), (1, 4)])
 def test_truncation_is_detected_after_further_leader_changes(restarts: int, written: int) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=restarts)

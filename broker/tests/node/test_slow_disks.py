@@ -53,7 +53,7 @@ def test_single_broker_with_a_slow_disk_starts_and_is_not_fenced(machine: Machin
     assert not broker.metadata.image.brokers[1].fenced
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("slow", IDS)
 def test_one_slow_disk_does_not_delay_the_cluster(without_fsync: Machines, slow: int, caplog: pytest.LogCaptureFixture) -> None:
     """This holds even for the active controller's disk, because the other two are a majority."""
@@ -82,7 +82,7 @@ def test_follower_whose_disk_hangs_delays_writes_only_until_it_leaves_the_isr(ma
     assert machines.produce() is ErrorCode.NONE
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_slow_disks_of_a_majority_fence_no_broker(without_fsync: Machines, caplog: pytest.LogCaptureFixture) -> None:
     """Metadata waits for the second of two slow disks; records are acknowledged, and nobody is fenced."""
     machines = without_fsync
@@ -98,7 +98,7 @@ def test_slow_disks_of_a_majority_fence_no_broker(without_fsync: Machines, caplo
     assert (machines.controller, fencings(caplog)) == (controller, [])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("quick", IDS)
 def test_cluster_recovers_when_slow_disks_are_fast_again(machines: Machines, quick: int) -> None:
     """While a majority is slow, no quorum leader lasts long."""
@@ -114,7 +114,7 @@ def test_cluster_recovers_when_slow_disks_are_fast_again(machines: Machines, qui
     assert machines.produce() is ErrorCode.NONE
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_disk_that_hangs_for_good_ends_its_broker(machines: Machines) -> None:
     slow = machines.partition().leader
     machines[slow].storage.fsync_delay_ms = FOREVER_MS

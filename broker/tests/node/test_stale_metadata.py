@@ -55,6 +55,7 @@ def tombstones(broker: Broker, topic: str) -> int:
     return sum(record.value is None for header, batch in batches for record in iter_records(batch, header))
 
 
+@pytest.mark.full
 def test_cut_off_replica_keeps_markers_and_tombstones_of_the_offsets_topic() -> None:
     three, leader, stale = with_topic(CONSUMER_OFFSETS)
 

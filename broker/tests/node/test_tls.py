@@ -187,7 +187,7 @@ def test_rejected_clients_are_logged_once_per_reason(cluster: Secured, caplog: p
         assert caplog.text.count(message) == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_principal_is_mapped_from_the_certificate_subject(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     rules = {f"{PREFIX}ssl.principal.mapping.rules": "RULE:CN=(.*),OU=shop/$1/L", f"{PREFIX}ssl.client.auth": "requested"}
     cluster = Secured(tmp_path, rules)
@@ -223,7 +223,7 @@ def test_a_node_that_brokers_would_not_trust_does_not_start(tmp_path: Path) -> N
         cluster[1].start()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_node_whose_certificate_has_expired_starts_and_takes_a_new_one(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -269,7 +269,7 @@ def test_changed_key_store_is_reloaded_and_open_connections_stay(cluster: Secure
     assert open_before[0] in cluster[1].broker.acceptor.connections
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     issue, before = cluster.authority.issue, cluster.certificate()
     # The expected log message, and the key store content that causes it.
@@ -294,7 +294,7 @@ def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplo
     assert cluster.certificate() != before
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_key_store_can_be_replaced_by_dynamic_settings(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG)
     before = cluster.certificate()
@@ -323,7 +323,7 @@ def test_key_store_can_be_replaced_by_dynamic_settings(cluster: Secured, caplog:
     assert "s3cret" not in f"{caplog.text}{refusals}"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate(tmp_path: Path) -> None:
     cluster = Secured(tmp_path, {"max.connections": "2"})
     cluster.start()

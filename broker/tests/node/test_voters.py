@@ -251,6 +251,7 @@ def test_a_removal_must_leave_a_running_majority() -> None:
     assert nodes.remove(3) is ErrorCode.NONE
 
 
+@pytest.mark.full
 def test_a_voter_that_lost_its_disk_counts_only_after_it_is_added_again() -> None:
     nodes = Nodes(1, 2, 3)
     lost = nodes.directory(3)
@@ -402,6 +403,7 @@ def test_only_kafkas_shipped_settings_may_start_unformatted(server: str, cluster
         check_may_found(config, cluster_id)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("others", [(2, 3), (2,)], ids=["with-a-leader", "without-a-leader"])
 @pytest.mark.parametrize("standalone", [True, False], ids=["standalone", "without-voters"])
 @pytest.mark.parametrize("starts", soak_after(1, [2, 8]))
@@ -444,6 +446,7 @@ def test_a_candidate_that_knows_another_directory_stops_the_only_voter_only_if_i
     assert bool(nodes[1].fatal) is is_ahead
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("leader_id", "epoch", "topic_name", "times"),
     [
@@ -598,6 +601,7 @@ def test_a_static_quorum_becomes_dynamic_on_request_and_stays_so() -> None:
     nodes.until(lambda: 4 in nodes[1].broker.metadata.image.controllers)
 
 
+@pytest.mark.full
 def test_an_observer_without_a_quorum_asks_slowly_and_writes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     nodes = Nodes(1, 2, 3)
     nodes[4].settings |= {"process.roles": "broker", "listeners": "PLAINTEXT://b4:9092"}
@@ -659,6 +663,7 @@ def test_an_unknown_level_is_refused_from_a_leader_and_in_a_directory() -> None:
             machine.start()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(1, range(10)))
 def test_voters_converge_despite_crashes_during_changes(seed: int) -> None:
     """`wait_for_voters` also checks safety: a node stops fatally on a second leader of an epoch, or one that lacks commits."""

@@ -136,7 +136,7 @@ def test_when_committed_waits_for_earlier_appends() -> None:
     assert responded == ["at once", "later"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
 def test_acknowledged_records_survive_crashes(mode: str) -> None:
     for seed in range(60):

@@ -377,7 +377,7 @@ def test_fetch_of_a_missing_or_foreign_snapshot_is_rejected() -> None:
     assert foreign.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID  # type: ignore[union-attr]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(2, range(6)))
 def test_acknowledged_records_survive_random_crashes(seed: int) -> None:
     """At most one machine at a time loses what was not fsynced; any number of processes die."""

@@ -15,7 +15,9 @@ RUN_MS = 20_000
 SEEDS_MAX = 1500
 
 
-@pytest.mark.parametrize(("size", "seeds"), [(3, 40), (5, 40), pytest.param(3, 120, marks=pytest.mark.soak)])
+@pytest.mark.parametrize(
+    ("size", "seeds"), [(3, 40), pytest.param(5, 40, marks=pytest.mark.full), pytest.param(3, 120, marks=pytest.mark.soak)]
+)
 @pytest.mark.ci
 def test_invariants_hold_under_random_faults(size: int, seeds: int) -> None:
     seen: dict[str, int] = {}

@@ -58,7 +58,7 @@ def test_new_log_start_offsets_come_in_parts(cluster: Cluster) -> None:
     assert deleted == [FILLED_PER_TURN, 2 * FILLED_PER_TURN, MANY, MANY]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_new_high_watermarks_come_in_parts() -> None:
     count, learned = 4 * FILLED_PER_TURN, [0]
     cluster = with_partitions(count)

@@ -46,7 +46,7 @@ def repair_cluster(cluster: Cluster) -> Iterator[None]:
     cluster.mend()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_entering_waits_for_a_broker_whose_metadata_lags(monkeypatch: pytest.MonkeyPatch) -> None:
     late = Cluster(2, controllers=1, partitionable=True)
     start_second = late.brokers[2].start
@@ -65,7 +65,7 @@ def test_entering_waits_for_a_broker_whose_metadata_lags(monkeypatch: pytest.Mon
     assert listed_ids == [1, 2]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_cluster_starts_although_its_settings_refuse_our_connections() -> None:
     login = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b" user_a="b";'
     settings = {
@@ -106,14 +106,14 @@ def test_a_killed_leader_is_replaced(cluster: Cluster) -> None:
     assert cluster.isr_of("t", 0) == [1, 2, 3]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_killed_controller_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
     cluster.kill(controller)
     cluster._wait(lambda: cluster.controller_id() != controller, "the killed broker is still the controller")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_cluster_recovers_after_all_brokers_are_killed(cluster: Cluster) -> None:
     cluster.kill(*cluster.ids)
     cluster.start(*cluster.ids)
@@ -140,7 +140,7 @@ def test_a_controller_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     cluster.wait_until_in_sync()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_mend_does_not_trust_the_stale_metadata_of_a_reconnected_broker(cluster: Cluster) -> None:
     cluster.partition([1], [2, 3])
     cluster._wait(lambda: cluster.isr_of("t", 0) == [2, 3], "broker 1 is still in the ISR")

@@ -20,7 +20,7 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest
 CODE = ErrorCode.REQUEST_TIMED_OUT
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("api", [api for api in served_on(BROKER) if api.title not in LOGIN_APIS], ids=lambda api: api.title)
 def test_error_survives_encoding_in_every_version(api) -> None:
     for version in range(api.first, api.last + 1):

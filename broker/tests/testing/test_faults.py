@@ -267,7 +267,7 @@ def test_faults_require_exactly_one_open_with_block(broker, faults) -> None:
         pass
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_cluster_counts_hits_across_brokers_and_ignores_inter_broker_requests() -> None:
     with Cluster(3) as cluster, cluster.faults() as faults:
         topic = create_topic(cluster.bootstrap_servers, "t", 1, {})

@@ -44,7 +44,7 @@ def produce(broker: BrokerProcess, topic: str) -> tuple[int, int]:
     return response.error_code, response.base_offset
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_restart_keeps_the_port_and_the_records() -> None:
     with BrokerProcess() as broker:
         topic, port = create_topic(broker.bootstrap_servers, "t", 1, {}), broker.port

@@ -63,7 +63,7 @@ def with_aiokafka(settings: ClientSettings, topic: str) -> None:
     asyncio.run(send())
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("send", [with_confluent_kafka, with_kafka_python, with_aiokafka])
 def test_only_a_user_with_the_right_writes(broker: BrokerThread, send: Any) -> None:
     topic = new_topic(broker)
@@ -83,7 +83,7 @@ def test_properties_file_works_as_command_config(broker: BrokerThread, capsys: p
         assert (topic in capsys.readouterr().out) == is_seen
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_changed_rights_survive_a_restart(tmp_path: Path) -> None:
     security = Security(users=USERS, passwords=PASSWORD)
     with BrokerProcess({"super.users": "User:other"}, tmp_path, security=security) as broker:
@@ -105,7 +105,7 @@ def test_changed_rights_survive_a_restart(tmp_path: Path) -> None:
         with_confluent_kafka(again.client("shop"), topic)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_brokers_and_clients_log_in_with_unsigned_tokens() -> None:
     # A broker that does not know the new topic yet would otherwise refuse the producer for lacking the right to create it.
     settings = {"auto.create.topics.enable": "false"}

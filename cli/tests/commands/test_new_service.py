@@ -113,7 +113,7 @@ def test_makemigrations_names_the_services_with_a_database(name: str, capsys: py
     assert f"'{name}' is not a service with a database; these are: web, article" in capsys.readouterr().err
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_makemigrations_passes_options_on_to_django(capfd: pytest.CaptureFixture[str]) -> None:
     assert main(["makemigrations", "comment", "--merge", "--dry-run"]) == 0
     assert capfd.readouterr().out == "No conflicts detected to merge.\n"

@@ -189,7 +189,7 @@ def test_imports_run_together_except_in_low_memory_mode(
     assert steps == expected
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_failed_import_is_reported_with_the_services_message(tmp_path: Path) -> None:
     """This runs the real import command against a database without tables."""
     with pytest.raises(CliError, match=r"articles: .*(no such table|unable to open)"):

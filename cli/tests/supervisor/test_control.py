@@ -69,7 +69,7 @@ def check_restored(board: Supervised) -> None:
     assert not board.layout.paths.drill_journal.exists()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_supervisor_restores_what_a_killed_drill_has_broken(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     assert is_suspended(board.pids("store")[0])
     assert board.state().processes[1].status == "held"
@@ -80,7 +80,7 @@ def test_supervisor_restores_what_a_killed_drill_has_broken(board: Supervised, d
     assert (body["run"]["state"], body["run"]["problem"]) == ("failed", drill_lock.DIED)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_suspended_drill_is_ended_and_its_lock_is_freed(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     drill.send_signal(signal.SIGSTOP)
     assert drill.wait(30) == -signal.SIGTERM
@@ -89,7 +89,7 @@ def test_suspended_drill_is_ended_and_its_lock_is_freed(board: Supervised, drill
     drill_lock.take(board.layout, "acks").lock.release()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_new_supervisor_ends_a_drill_that_outlived_the_killed_one(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     board.send(signal.SIGKILL)
     assert board.end() == -signal.SIGKILL
@@ -101,7 +101,7 @@ def test_new_supervisor_ends_a_drill_that_outlived_the_killed_one(board: Supervi
     assert not board.layout.paths.drill_journal.exists()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("is_suspended_itself", [False, True])
 def test_stopping_the_board_ends_the_drill_and_all_children(
     board: Supervised, drill: "subprocess.Popen[str]", is_suspended_itself: bool
@@ -115,7 +115,7 @@ def test_stopping_the_board_ends_the_drill_and_all_children(
     assert list((board.layout.data / "run").iterdir()) == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_second_drill_is_rejected_over_http_and_from_a_shell(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     status, body = ask(board, "POST", DRILL_REQUEST)
     assert (status, body["run"]["name"], body["run"]["state"]) == (409, "popular-stops", "running")
@@ -127,7 +127,7 @@ def test_second_drill_is_rejected_over_http_and_from_a_shell(board: Supervised, 
     check_restored(board)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_drill_started_over_http_is_reported_until_it_finishes(board: Supervised) -> None:
     assert ask(board, "GET") == (200, {"run": None, "offered": list(DRILLS)})
     status, begun = ask(board, "POST", {**DRILL_REQUEST, "replicas": 3})
@@ -145,7 +145,7 @@ def test_drill_started_over_http_is_reported_until_it_finishes(board: Supervised
     check_restored(board)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_drill_started_over_http_dies_with_the_supervisor(board: Supervised) -> None:
     ask(board, "POST", DRILL_REQUEST)
     board.until("a drill keeps it stopped")
@@ -154,7 +154,7 @@ def test_drill_started_over_http_dies_with_the_supervisor(board: Supervised) -> 
     wait_until(lambda: not is_alive(pid), "its end")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_control_port_requires_the_token_and_a_loopback_host(board: Supervised) -> None:
     assert board.layout.paths.control_token_file.stat().st_mode & 0o777 == 0o600
     assert ask(board, "GET", Authorization="Bearer wrong")[0] == 401
@@ -163,7 +163,7 @@ def test_control_port_requires_the_token_and_a_loopback_host(board: Supervised) 
     assert ask(board, "GET", Host=f"localhost:{board.layout.port_numbers.control_port}")[0] == 200
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_invalid_request_gets_400_that_names_the_field(board: Supervised) -> None:
     for order, expected in (
         ([], "the body is no JSON object"),
@@ -188,7 +188,7 @@ def test_other_methods_get_405_and_other_paths_404(board: Supervised) -> None:
     assert requests.get(url, headers={"Authorization": f"Bearer {token}"}, timeout=30).status_code == 404
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_busy_control_port_is_reported(board: Supervised) -> None:
     second = Supervised(board.layout.data.with_name("other"))
     second.layout = type(second.layout)(second.layout.data, board.layout.port_base)

@@ -37,7 +37,7 @@ def short_backoff(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("FAKE_BOARD_BACKOFF_SECONDS", "0.05")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
 def test_children_start_in_order_and_a_signal_stops_all_of_them(supervised: Supervised, number: int) -> None:
     supervised.start("store=good", "web=good", "worker=good")
@@ -61,7 +61,7 @@ def test_children_start_in_order_and_a_signal_stops_all_of_them(supervised: Supe
     assert list((supervised.layout.data / "run").iterdir()) == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_dead_child_is_reported_and_restarted_with_backoff(supervised: Supervised) -> None:
     supervised.start("store=good", "web=good")
     supervised.until("ready")
@@ -87,7 +87,7 @@ def test_child_that_dies_during_startup_is_restarted(supervised: Supervised) -> 
     assert len(supervised.pids("store")) == 2
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.usefixtures("short_backoff")
 def test_child_that_never_starts_fails_the_start_with_its_log_tail(supervised: Supervised) -> None:
     supervised.start("store=good", "web=dies")
@@ -100,7 +100,7 @@ def test_child_that_never_starts_fails_the_start_with_its_log_tail(supervised: S
     assert list((supervised.layout.data / "run").iterdir()) == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_child_that_rejects_a_setting_is_not_restarted(supervised: Supervised) -> None:
     supervised.start("store=good", "web=refuses")
     assert supervised.end() == 1
@@ -108,7 +108,7 @@ def test_child_that_rejects_a_setting_is_not_restarted(supervised: Supervised) -
     assert len(supervised.pids("web")) == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.usefixtures("short_backoff")
 def test_process_that_fails_after_startup_keeps_being_restarted(supervised: Supervised) -> None:
     """The rest of the board keeps running, and the cause, such as a full disk, may go away."""
@@ -126,7 +126,7 @@ def test_process_that_fails_after_startup_keeps_being_restarted(supervised: Supe
     supervised.until("web is ready again")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_child_that_ignores_sigterm_is_killed_and_reported(supervised: Supervised) -> None:
     supervised.start("store=good", "web=stubborn", "worker=stubborn")
     supervised.until("ready")
@@ -139,7 +139,7 @@ def test_child_that_ignores_sigterm_is_killed_and_reported(supervised: Supervise
     assert supervised.left_behind() == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_suspended_child_exits_at_shutdown_without_being_killed(supervised: Supervised) -> None:
     supervised.start("store=good", "web=good")
     supervised.until("ready")
@@ -149,7 +149,7 @@ def test_suspended_child_exits_at_shutdown_without_being_killed(supervised: Supe
     assert not [line for line in supervised.output if "was killed" in line]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux's PR_SET_PDEATHSIG")
 def test_children_die_with_a_killed_supervisor_and_the_next_one_starts(supervised: Supervised) -> None:
     supervised.start("store=good", "web=stubborn")
@@ -162,7 +162,7 @@ def test_children_die_with_a_killed_supervisor_and_the_next_one_starts(supervise
     supervised.until("ready")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_second_supervisor_fails_with_the_pid_of_the_first(supervised: Supervised) -> None:
     supervised.start("store=good")
     supervised.until("ready")
@@ -185,7 +185,7 @@ def test_sigterm_during_startup_stops_the_supervisor(supervised: Supervised) -> 
     assert supervised.pids("web") == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_stopped_child_stays_down_until_it_is_restarted(supervised: Supervised) -> None:
     layout = supervised.layout
     supervised.start("store=good", "worker=stubborn")

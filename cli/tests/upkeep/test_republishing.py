@@ -69,7 +69,7 @@ def interrupt_purge(data, number: int, kind: str) -> int:
     return int(pid_file.read_text())
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux kills a child with its parent")
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
 def test_a_step_ends_with_its_purge(tmp_path, number) -> None:

@@ -17,6 +17,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.ci
 
 
+@pytest.mark.full
 def test_four_workers_share_one_partition_and_a_delayed_task_survives_their_death(project):
     workers = project.workers(4)
     for number in range(4):
@@ -36,6 +37,7 @@ def test_four_workers_share_one_partition_and_a_delayed_task_survives_their_deat
     assert set(Counter(project.names("began")).values()) == {1}
 
 
+@pytest.mark.full
 def test_the_task_of_a_killed_worker_goes_to_another_before_its_lock_ends(project):
     # Only the closed connection can free the task within the test's time.
     project.set_group(share_record_lock_duration_ms=60_000)
@@ -50,6 +52,7 @@ def test_the_task_of_a_killed_worker_goes_to_another_before_its_lock_ends(projec
     assert (again.decode()[0][0], again.headers["x-delivery-count"], again.delivery_info["redelivered"]) == ("long", 2, True)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("pool", soak_after(1, ["solo", "threads"]))
 def test_locks_are_renewed_while_a_task_runs_in_the_workers_own_process(project, pool):
     project.set_group(share_record_lock_duration_ms=6000)
@@ -62,6 +65,7 @@ def test_locks_are_renewed_while_a_task_runs_in_the_workers_own_process(project,
     assert project.names("ended") == ["long"]
 
 
+@pytest.mark.full
 def test_task_that_kills_its_worker_is_dead_lettered_and_the_other_tasks_finish(make_project, bootstrap):
     project = make_project(bootstrap, max_deliveries=3)
     result = project.send("poison", "poison", True, ignore_result=False)

@@ -93,7 +93,7 @@ def test_lag_in_seconds_is_found_for_several_groups_and_large_batches(
     assert behind == [pytest.approx(hours * 3600, abs=TIMEOUT_SECONDS) for hours in (2, 2, 1, 1)]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_number_of_requests_does_not_grow_with_partitions_and_groups(
     kafka_broker: BrokerProcess, kafka_topic: Callable[..., str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -89,6 +89,7 @@ def scene(monkeypatch: pytest.MonkeyPatch) -> Iterator[Scene]:
         yield made
 
 
+@pytest.mark.full
 def test_new_records_are_dated_without_a_download_even_in_a_cluster_with_transactions(scene: Scene) -> None:
     scene.write_transaction()
     scene.write()
@@ -99,6 +100,7 @@ def test_new_records_are_dated_without_a_download_even_in_a_cluster_with_transac
     assert scene.received_bytes < BATCH_BYTES / 4
 
 
+@pytest.mark.full
 def test_old_backlog_of_large_batches_is_fetched_within_the_budget_and_then_estimated(scene: Scene) -> None:
     for hours in range(6, 0, -1):
         scene.write(timestamp=int(time.time() * 1000) - hours * HOUR_MS)
@@ -108,6 +110,7 @@ def test_old_backlog_of_large_batches_is_fetched_within_the_budget_and_then_esti
     assert scene.received_bytes < 1.25 * BATCH_BYTES
 
 
+@pytest.mark.full
 def test_rewind_gets_its_age_although_other_fetches_have_run_into_debt(scene: Scene) -> None:
     for hours in range(4, 0, -1):
         scene.write(timestamp=int(time.time() * 1000) - hours * HOUR_MS)
@@ -116,6 +119,7 @@ def test_rewind_gets_its_age_although_other_fetches_have_run_into_debt(scene: Sc
     assert rewound.seconds_behind / 3600 == pytest.approx(4, abs=0.1)
 
 
+@pytest.mark.full
 def test_member_that_comes_and_goes_between_two_snapshots_is_noticed_but_a_commit_is_no_visit(scene: Scene) -> None:
     scene.write(10)
     scene.commit(0)
@@ -140,6 +144,7 @@ def test_log_start_under_a_backlog_is_new_in_every_snapshot(scene: Scene, monkey
     assert [position.log_start for position in scene.positions(delete)] == [0, 5]
 
 
+@pytest.mark.full
 def test_marker_at_which_a_group_stands_is_no_lag_although_the_budget_is_spent(
     scene: Scene, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -150,6 +155,7 @@ def test_marker_at_which_a_group_stands_is_no_lag_although_the_budget_is_spent(
     assert [position.lag for position in scene.positions(*steps)] == [0, 1, 0]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("timestamp", [-1, 1, 1_700_000_000], ids=["missing", "tiny", "seconds"])
 def test_record_without_a_plausible_timestamp_has_no_age(scene: Scene, timestamp: int) -> None:
     scene.write(10, timestamp)
@@ -157,6 +163,7 @@ def test_record_without_a_plausible_timestamp_has_no_age(scene: Scene, timestamp
     assert [(position.lag, position.seconds_behind) for position in scene.positions()] == [(1, None)]
 
 
+@pytest.mark.full
 def test_polling_fifty_groups_with_the_advised_pause_stays_under_ten_kilobytes_a_second(scene: Scene) -> None:
     scene.write(10)
     for number in range(50):

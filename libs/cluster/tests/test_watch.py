@@ -112,7 +112,7 @@ def end_of_metadata(found: Cluster) -> int:
     return max((voter.log_end for voter in found.quorum.voters), default=0) if found.quorum is not None else 0
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_hanging_broker_does_not_delay_snapshots(kafka_cluster: Brokers) -> None:
     """The response timeout is longer than the test, and the other brokers' changes are seen meanwhile."""
 
@@ -131,7 +131,7 @@ def test_hanging_broker_does_not_delay_snapshots(kafka_cluster: Brokers) -> None
     watching(kafka_cluster.bootstrap_servers, scenario, 10 * TIMEOUT_SECONDS)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_dead_broker_sets_disturbed_and_is_reported_as_stopped(kafka_cluster: Brokers) -> None:
     """`disturbed` is an asyncio event that is set when a broker closes its connection."""
 
@@ -168,7 +168,7 @@ def test_identity_cache_evicts_the_least_recently_used_result() -> None:
     assert made == [list_1, list_2, list_3, list_2]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_racks_a_separate_controller_and_a_reassignment_are_seen() -> None:
     """The new replica is on a stopped broker, so the reassignment lasts until that is started."""
 

@@ -16,6 +16,7 @@ def django(*arguments: str, **environment: str) -> subprocess.CompletedProcess[s
     return subprocess.run(command, **options, capture_output=True, text=True, timeout=300, check=False)
 
 
+@pytest.mark.full
 def test_the_pages_work() -> None:
     result = django("test", "admin_project.pages", DJANGO_SETTINGS_MODULE="admin_project.settings")
     assert result.returncode == 0, result.stderr

@@ -89,7 +89,7 @@ def project(tmp_path: Path) -> Project:
     return Project(tmp_path)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("command", ["migrate", "worker"])
 def test_an_unsupported_database_stops_the_command(project: Project, command: str) -> None:
     project.write('DATABASES["default"] = MYSQL')
@@ -100,7 +100,7 @@ def test_an_unsupported_database_stops_the_command(project: Project, command: st
     assert not (project.directory / "mysql.sqlite3").exists()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("settings", "refused"),
     [
@@ -125,7 +125,7 @@ def test_a_routed_database_of_another_vendor_has_no_outbox(project: Project) -> 
     assert "'legacy', which is mysql. Only SQLite and PostgreSQL" in project.manage("shell", "-c", PUBLISH_IN_LEGACY).stderr
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_the_hint_resolves_a_clash_and_keeps_the_rows(project: Project) -> None:
     project.write('INSTALLED_APPS = ["worker"]', table="outbox_event")
     project.must("makemigrations", "worker")
@@ -147,7 +147,7 @@ def test_the_hint_resolves_a_clash_and_keeps_the_rows(project: Project) -> None:
     project.must("migrate")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("router", "is_warned"), [("Router", True), ("StrictRouter", False)])
 def test_with_routers_a_clash_is_a_warning_unless_they_keep_the_tables_apart(
     project: Project, router: str, is_warned: bool

@@ -79,7 +79,7 @@ def test_worker_sends_and_handles_events_and_stops_when_asked(tmp_path: Path) ->
     assert b"Traceback" not in log and b"abandoned" not in log
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_the_tests_of_the_inboxs_guide_pass(tmp_path: Path) -> None:
     write_project(tmp_path, "127.0.0.1:9")
     listings = TEST_FILE.findall(GUIDE.with_name("inbox.md").read_text("utf-8"))

@@ -291,7 +291,7 @@ def test_warning(db, client):
 """
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("runner", "summary"), [(("django", "test"), "Ran 6 tests"), (("pytest", "shop/tests.py"), "9 passed")])
 def test_a_project_without_kafka_runs_its_tests(tmp_path: Path, runner: tuple[str, str], summary: str) -> None:
     (tmp_path / "shop").mkdir()

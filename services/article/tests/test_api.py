@@ -104,7 +104,7 @@ def test_texts_of_the_maximum_length_are_stored_whole(client: Client) -> None:
     assert published()[0].data["content"] == "나" * 65_536
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("change", "field"),
     [

@@ -38,6 +38,7 @@ def lose_a_post(stores: Stores) -> None:
     assert stores.fault() == "older log"
 
 
+@pytest.mark.full
 @either_database
 @pytest.mark.parametrize("fault", ["older log", "lost log"])
 def test_short_log_gets_the_lost_changes_and_the_decision_with_its_id(stores: Stores, fault: str) -> None:
@@ -59,6 +60,7 @@ def test_short_log_gets_the_lost_changes_and_the_decision_with_its_id(stores: St
     assert last[int(decision.subject)].id == decision.id
 
 
+@pytest.mark.full
 def test_marks_of_a_fault_have_no_producer_id(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     """The cluster may have given that id to the running relay before it went back, and would then drop a mark as a duplicate."""
     factories = {module: Mock(wraps=module.make_producer) for module in (watch, run)}
@@ -71,6 +73,7 @@ def test_marks_of_a_fault_have_no_producer_id(stores: Stores, monkeypatch: pytes
         assert {call.args[0]["enable.idempotence"] for call in factory.call_args_list} == {False}
 
 
+@pytest.mark.full
 def test_doubt_of_a_read_model_is_answered_only_for_a_complete_log(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     def is_answered() -> bool:
         """Run the watch up to its first pause, without a repair."""
@@ -93,6 +96,7 @@ def test_doubt_of_a_read_model_is_answered_only_for_a_complete_log(stores: Store
     assert stores.repair() and is_answered()
 
 
+@pytest.mark.full
 def test_older_database_is_left_alone_also_after_the_log_is_lost(stores: Stores) -> None:
     copy = stores.copy_database()
     write(stores)
@@ -114,6 +118,7 @@ def test_log_that_is_short_in_one_partition_and_ahead_in_another_is_left_alone(s
     assert (stores.fault(), stores.repaired()) == ("older database", set())
 
 
+@pytest.mark.full
 def test_cluster_of_another_board_is_left_alone(stores: Stores) -> None:
     write(stores)
     ours = stores.copy_database()
@@ -128,6 +133,7 @@ def test_cluster_of_another_board_is_left_alone(stores: Stores) -> None:
     assert "is from another database" in str(position_table.describe(position_table.standing()))
 
 
+@pytest.mark.full
 def test_events_that_a_person_has_overridden_do_not_block_a_later_repair(stores: Stores) -> None:
     copy = stores.copy_database()
     write(stores)
@@ -138,6 +144,7 @@ def test_events_that_a_person_has_overridden_do_not_block_a_later_repair(stores:
     assert (stores.repair(), stores.fault()) == (True, "")
 
 
+@pytest.mark.full
 @either_database
 def test_interrupted_repair_begins_again_and_only_while_no_other_runs(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     write(stores)
@@ -153,6 +160,7 @@ def test_interrupted_repair_begins_again_and_only_while_no_other_runs(stores: St
     assert (stores.repair(), stores.fault(), stores.lacks()) == (True, "", [])
 
 
+@pytest.mark.full
 @either_database
 def test_command_takes_a_running_repair_over(stores: Stores) -> None:
     write(stores)
@@ -163,6 +171,7 @@ def test_command_takes_a_running_repair_over(stores: Stores) -> None:
     assert ([result.fault for result in results], stores.fault(), stores.lacks()) == (["older log"], "", [])
 
 
+@pytest.mark.full
 def test_worker_gives_up_after_the_attempts_of_a_day(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     lose_a_post(stores)
     monkeypatch.setattr(repair_lease, "ATTEMPTS_MAX", 2)

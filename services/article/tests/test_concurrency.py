@@ -42,7 +42,7 @@ def test_concurrent_likes_of_one_user_count_once() -> None:
     assert [event.type for event in published()] == ["article.created", "article.liked"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_concurrent_likes_of_many_users_all_count() -> None:
     article = make()
 
@@ -59,7 +59,7 @@ def test_concurrent_likes_of_many_users_all_count() -> None:
     assert [event.aggregateversion for event in likes] == list(range(1, 41))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_concurrent_likes_edits_and_unlikes_get_consecutive_versions() -> None:
     articles = [make() for _ in range(3)]
 

@@ -23,6 +23,7 @@ def test_a_new_club_has_no_boards_for_developers(tmp_path: Path) -> None:
     assert slugs_after_start(tmp_path / "db", "https://board.example.org") == ["free", "questions", "show", "notice"]
 
 
+@pytest.mark.full
 def test_existing_site_keeps_the_developer_boards_when_it_gets_a_public_url(tmp_path: Path) -> None:
     before = slugs_after_start(tmp_path / "db", "")
     assert {"kafka", "django"} < set(before) and slugs_after_start(tmp_path / "db", "https://board.example.org") == before

@@ -16,7 +16,7 @@ def test_no_migration_is_missing() -> None:
     call_command("makemigrations", check=True, dry_run=True, verbosity=0)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_migration_creates_a_board_for_each_board_id_in_use() -> None:
     """Every board_id in use gets a board; articles and likes stay what they were."""
     old = MigrationExecutor(connection)

@@ -165,6 +165,7 @@ def leave(user_id: int) -> Any:
     return client_of(user_id).delete(f"/v1/writers/{user_id}/votes").json()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("closed_by", ["time", "locked", "hidden"])
 def test_a_closed_poll_keeps_its_totals_without_the_voter_until_it_is_reopened(closed_by: str) -> None:
     closed = path_of_new(multiple=True)

@@ -34,6 +34,7 @@ def items(client: Client, path: str, name: str = "id") -> list[Any]:
     return [item[name] for item in client.get(f"/v1/{path}").json()["items"]]
 
 
+@pytest.mark.full
 def test_every_list_has_only_what_its_reader_may_read(staff: Client) -> None:
     posts = {write(staff, board_id).json()["id"]: board_id for board_id in (1, 4, 2, 1, 3, 3)}
     # The events of articles on private boards say who may read them.

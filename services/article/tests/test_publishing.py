@@ -69,7 +69,7 @@ def versions(taken: list[Taken]) -> dict[str, list[int]]:
     return {key: [event.aggregateversion for event in without_repetition(events)] for key, events in by_key(taken).items()}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_rolled_back_transaction_publishes_no_event(
     database: Database, broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -88,6 +88,7 @@ def test_rolled_back_transaction_publishes_no_event(
     ]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
 def test_two_transactions_that_commit_in_reverse_id_order_keep_the_order_per_key(
     database: Database, broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch

@@ -72,6 +72,7 @@ def consumer_state(found: list[Envelope]) -> dict[tuple[int, str], object]:
     return {key: next((event.data[name] for name in fields if name in event.data), event.type) for key, event in newest.items()}
 
 
+@pytest.mark.full
 def test_republish_after_a_database_restore_overrides_the_newer_events_in_the_log(stores: Stores) -> None:
     edited, hidden, revived, liked, same = (write(title) for title in ("edited", "hidden", "revived", "liked", "same"))
     like(liked, 1)
@@ -113,6 +114,7 @@ def test_republish_after_a_database_restore_overrides_the_newer_events_in_the_lo
     assert (again.raised, again.deleted, again.events) == (0, 0, result.events)
 
 
+@pytest.mark.full
 @either_database
 def test_routine_republish_changes_no_version_and_makes_the_older_log_unnecessary(stores: Stores) -> None:
     kept, hidden, deleted = write("kept"), write("a secret"), write("a secret")
@@ -142,6 +144,7 @@ def test_routine_republish_changes_no_version_and_makes_the_older_log_unnecessar
     assert safe_cuts(stores.address, ["article-topic"]) == {}
 
 
+@pytest.mark.full
 @either_database
 def test_the_like_count_survives_a_truncated_and_a_lost_log_as_one_event(stores: Stores) -> None:
     article_id = write()
@@ -159,6 +162,7 @@ def test_the_like_count_survives_a_truncated_and_a_lost_log_as_one_event(stores:
     assert counts(stores.republish()) == [(6, 4)]
 
 
+@pytest.mark.full
 @either_database
 def test_lost_log_is_detected_and_refilled(stores: Stores) -> None:
     kept, deleted = write("kept"), write()
@@ -184,6 +188,7 @@ def test_lost_log_is_detected_and_refilled(stores: Stores) -> None:
     assert stores.repaired() == {"lost log"}
 
 
+@pytest.mark.full
 @either_database
 @pytest.mark.parametrize("then", ["nothing", "own events", "events of others"])
 def test_log_restored_from_an_older_copy_is_detected_despite_later_writes(stores: Stores, then: str) -> None:
@@ -204,6 +209,7 @@ def test_log_restored_from_an_older_copy_is_detected_despite_later_writes(stores
     assert (stores.fault(), stores.lacks()) == ("", [])
 
 
+@pytest.mark.full
 @either_database
 def test_truncated_log_is_detected_and_an_interrupted_republish_does_not_clear_the_fault(stores: Stores) -> None:
     write()
@@ -224,6 +230,7 @@ def test_truncated_log_is_detected_and_an_interrupted_republish_does_not_clear_t
     assert not any("board/article" in lack for lack in stores.lacks())
 
 
+@pytest.mark.full
 @either_database
 @pytest.mark.parametrize("release", ["this", "an earlier one"])
 def test_republish_after_a_lost_database_requires_accept_loss(stores: Stores, release: str, settings) -> None:
@@ -245,6 +252,7 @@ def test_republish_after_a_lost_database_requires_accept_loss(stores: Stores, re
     assert consumer_state(stores.events()) == {(lost, "article"): "article.deleted", (later, "article"): "later"}
 
 
+@pytest.mark.full
 @either_database
 def test_restarts_duplicates_and_foreign_records_are_not_reported_as_faults(stores: Stores) -> None:
     """The cases are a restart, events that were sent twice or not yet, an emptied outbox, and records of other producers."""
@@ -290,6 +298,7 @@ def redundant_ids(stores: Stores) -> set[int]:
     return {int(decode(message.value()).subject) for _, message in stores._read()[1] if header_of(message)}
 
 
+@pytest.mark.full
 def test_republish_of_one_partition_copies_only_its_rows_and_loses_nothing(stores: Stores) -> None:
     ids = [write(f"post {number}") for number in range(30)]
     like(ids[1], 1)
@@ -307,6 +316,7 @@ def test_republish_of_one_partition_copies_only_its_rows_and_loses_nothing(store
     assert (consumer_state(stores.events()), stores.fault()) == (state, "")
 
 
+@pytest.mark.full
 def test_only_events_that_consumers_have_applied_are_marked_redundant(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bulk, "LOCKED_SECONDS", 30)
     same, failed, differing, unread = (write(title) for title in ("same", "failed", "differing", "unread"))
@@ -322,6 +332,7 @@ def test_only_events_that_consumers_have_applied_are_marked_redundant(stores: St
     assert (consumer_state(stores.events()), stores.fault()) == (titles | {(same, "article-likes"): 1}, "")
 
 
+@pytest.mark.full
 @either_database
 @pytest.mark.parametrize("store", ["database", "log"])
 def test_restoring_a_copy_from_before_a_bulk_republish_is_detected(stores: Stores, store: str) -> None:
@@ -332,6 +343,7 @@ def test_restoring_a_copy_from_before_a_bulk_republish_is_detected(stores: Store
     assert stores.fault() == f"older {store}"
 
 
+@pytest.mark.full
 @either_database
 @pytest.mark.parametrize(
     "report", [(KafkaError(KafkaError._MSG_TIMED_OUT), None), (None, Mock(offset=lambda: None))], ids=["timeout", "no offset"]
@@ -370,6 +382,7 @@ def test_a_bulk_run_needs_no_metadata_after_its_first_batch(stores: Stores, monk
     assert redundant_ids(stores) == ids
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("in_bulk", [False, True])
 def test_writes_during_a_republish_keep_versions_ordered_and_the_state_complete(
     stores: Stores, in_bulk: bool, monkeypatch: pytest.MonkeyPatch
@@ -417,6 +430,7 @@ def test_republish_without_a_running_relay_fails_with_a_clear_message(stores: St
         run.republish()
 
 
+@pytest.mark.full
 @either_database
 def test_accept_loss_is_not_required_when_the_log_is_lost_too(stores: Stores) -> None:
     """As when a backup that was made after the loss is restored."""

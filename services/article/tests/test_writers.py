@@ -43,7 +43,7 @@ def test_only_the_person_and_staff_can_list_all_articles_and_likes(posts: list[s
 
 
 @pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
-@pytest.mark.ci
+@pytest.mark.full
 def test_removal_works_in_batches_and_is_logged_once_if_staff_do_it(posts: list[str], by: Caller) -> None:
     client = client_of(by.id, staff=by.is_staff)
     for what, event_type in (("likes", "article.unliked"), ("articles", "article.deleted")):

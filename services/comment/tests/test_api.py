@@ -368,7 +368,7 @@ def test_deleted_comment_without_replies_disappears(client: Client) -> None:
     assert count_and_version(client) == (0, 2)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_place_route_returns_the_cursor_of_the_page_with_the_comment(client: Client) -> None:
     """This holds for any page size, and with a reply between the comments."""
     created = [create(client) for _ in range(5)]

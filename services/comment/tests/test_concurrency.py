@@ -30,7 +30,7 @@ def test_concurrent_first_comments_share_one_thread_row() -> None:
     assert [event.data["comment_count"] for event in published()] == list(range(1, 9))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_concurrent_comments_and_deletions_get_consecutive_versions() -> None:
     def work(article_id: int) -> Callable[[], object]:
         def comment_reply_and_delete() -> None:

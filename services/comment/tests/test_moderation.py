@@ -142,7 +142,7 @@ def test_only_the_person_and_staff_can_list_or_remove_all_their_comments(others:
 
 
 @pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
-@pytest.mark.ci
+@pytest.mark.full
 def test_persons_comments_are_removed_in_batches_and_the_replies_of_others_stay(
     by: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -107,6 +107,7 @@ def ids(seconds_ahead: float = 0) -> list[str]:
     return [str((made_ms << 22) + sequence) for sequence in range(200)]
 
 
+@pytest.mark.full
 def test_old_keys_keep_their_partition_and_new_keys_use_the_added_ones(board: Board) -> None:
     board.start("")
     first = [*ids(30), "7", "no id", str(2**63 - 1)]
@@ -161,6 +162,7 @@ def test_new_topics_spread_old_ids_over_all_partitions_and_an_invalid_setting_is
     assert board.send(ids(-86_400)) == set(range(6))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("how", soak_after(1, ["cut", "deleted", "recreated", "emptied", "outgrown"]))
 def test_without_the_whole_history_nothing_is_sent_until_it_is_reconstructed(board: Board, how: str, monkeypatch: Any) -> None:
     keys = ["7", "no id"]

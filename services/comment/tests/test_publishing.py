@@ -34,6 +34,7 @@ def broker(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BrokerPro
         yield started
 
 
+@pytest.mark.full
 @either_database
 def test_comments_arrive_in_the_order_of_their_versions(database: Database, broker: BrokerProcess, tmp_path: Path) -> None:
     with (

@@ -29,6 +29,7 @@ def write(article_id: int, content: str, parent_id: int | None = None) -> int:
     return services.comment_create(article_id=article_id, parent_id=parent_id, content=content, writer_id=WRITER.id).id
 
 
+@pytest.mark.full
 def test_republish_after_a_database_restore_leaves_only_the_visible_comments_in_the_log(stores: Stores) -> None:
     edited, deleted, hidden = write(7, "as it was"), write(7, "a secret"), write(7, "a secret")
     reply = write(7, "a reply", deleted)
@@ -68,6 +69,7 @@ def test_republish_after_a_database_restore_leaves_only_the_visible_comments_in_
     assert counted[9]["last_comment_at"] is None
 
 
+@pytest.mark.full
 def test_republished_event_does_not_overtake_an_unsent_event_of_its_thread(
     stores: Stores, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -47,7 +47,7 @@ def rows_after(board: Any, batches: list[Any]) -> dict[str, list[Any]]:
     return tables
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_any_split_into_batches_gives_the_same_rows(board: Any) -> None:
     board.is_held, board.log = True, []
     publish_varied_events(board)

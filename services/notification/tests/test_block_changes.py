@@ -38,7 +38,7 @@ def test_stored_changes_outlast_webs_lists_until_they_are_acknowledged(board: An
     assert client_of(MEMBER).get("/v1/internal/blocks").status_code == 403
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_the_blocks_of_an_earlier_release_are_offered_to_web() -> None:
     (previous,) = MigrationLoader(None).get_migration("notification", "0006_block_changes").dependencies
     Block.objects.create(member_id=MEMBER, blocked_id=2)

@@ -78,7 +78,7 @@ def expected_lines(rows: list[Notification]) -> list[dict[str, Any]]:
     return [lines[position] for position in sorted(lines, reverse=True)]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_pages_and_counts_agree_with_a_plain_computation(board, reading) -> None:
     Block.objects.create(member_id=MINJI, blocked_id=BLOCKED)
     choose = random.Random(1)
@@ -98,7 +98,7 @@ def test_pages_and_counts_agree_with_a_plain_computation(board, reading) -> None
         assert (page["unseen"], page["unread"], page["up_to"]) == (unseen, unread, str(rows[-1].id))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("is_read", [False, True], ids=["unread", "read"])
 def test_every_change_is_seen_by_the_next_request(board, is_read) -> None:
     board.join(4, "Olga")
@@ -181,7 +181,7 @@ def test_a_minimal_response_has_counts_only_if_something_was_unread(board) -> No
     assert [response.status_code for response in responses] == [200, 204, 200]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("is_read", [False, True], ids=["unread", "read"])
 @pytest.mark.parametrize("is_spread", [False, True], ids=["one post", "many posts"])

@@ -47,7 +47,7 @@ def test_edit_notifies_newly_mentioned_members_and_nobody_twice(board: Any) -> N
     assert (board.summary(JUN), board.summary(CHULSU)) == ([("mention", 1, True)], [("mention", 2, False)])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_recipients_of_a_text_are_limited_across_its_edits(board: Any) -> None:
     for number in range(30):
         board.join(100 + number, f"user{number}")
@@ -187,7 +187,7 @@ def lists_of_all_members(board: Any) -> list[Any]:
     return [[line | {"id": None} for line in board.lines(member_id)] for member_id in (MINJI, JUN, CHULSU, 4)]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("seeds", soak_after(1, [range(3), range(3, 12)]), ids=str)
 def test_the_order_of_events_makes_no_difference(board: Any, seeds: range) -> None:
     publish_varied_events(board)
@@ -212,7 +212,7 @@ def test_the_order_of_events_makes_no_difference(board: Any, seeds: range) -> No
         assert lists_of_all_members(board) == expected, f"seed {seed}"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_redelivery_a_republish_and_a_rebuild_change_nothing(board: Any) -> None:
     publish_varied_events(board)
     board.call_api(JUN, "post", "notifications/read", {})

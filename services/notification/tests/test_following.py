@@ -255,7 +255,7 @@ def move(board: Any, reading: Reading, post: str, board_id: int) -> None:
 
 
 @pytest.mark.parametrize("is_row_of_earlier_release", [False, True])
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_moved_post_reaches_followers_and_mentioned_members_once(
     board: Any, reading: Reading, is_row_of_earlier_release: bool
 ) -> None:
@@ -296,7 +296,7 @@ def test_a_moved_post_of_an_archive_notifies_no_follower_but_releases_a_new_ment
 
 
 @pytest.mark.parametrize("is_board_widened", [False, True])
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_notice_can_be_repeated_for_those_who_could_not_read_it(board: Any, reading: Reading, is_board_widened: bool) -> None:
     post, staff = prepare_for_staff(board, reading), client_of(MINJI, staff=True)
     as_web("put", "staff", {"user_ids": [str(MINJI), str(JUN)], "reports": []})

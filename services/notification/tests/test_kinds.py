@@ -50,7 +50,7 @@ def observe(board: Board, kind: str) -> set[str]:
     return {question for question, answer in answers.items() if answer}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("kind", ANSWERS)
 def test_each_kind_behaves_as_decided(board: Board, kind: str) -> None:

@@ -29,6 +29,7 @@ def take_the_old_name(board: Any) -> None:
     board.join(NEWCOMER, "Jun Park")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("has_history", [True, False])
 def test_edits_keep_the_member_and_add_the_present_holder(board: Any, has_history: bool) -> None:
     post = post_and_rename(board)
@@ -69,6 +70,7 @@ def test_a_restored_text_means_the_same_member(board: Any) -> None:
     assert notified() == {PARK}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("first_topic", ["user", "article"])
 @pytest.mark.parametrize("is_purged", [False, True])
 def test_a_new_database_finds_the_same_member(board: Any, first_topic: str, is_purged: bool) -> None:

@@ -41,7 +41,7 @@ def test_a_comment_that_comes_before_its_article_counts_once_it_is_known(client,
     assert ranked(store, "current:2026-03-01") == ["100"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @hypothesis_settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
 def test_any_event_order_and_duplicates_store_identical_data(client, store, data: st.DataObject) -> None:

@@ -176,7 +176,7 @@ STEPS = st.tuples(
 )
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @hypothesis_settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(steps=st.lists(STEPS, min_size=4, max_size=12), seed=st.integers())
 def test_ranking_does_not_depend_on_order_duplicates_or_a_purge(client, store, listed, steps, seed: int) -> None:

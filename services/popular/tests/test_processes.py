@@ -21,6 +21,7 @@ pytestmark = pytest.mark.ci
 MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 
 
+@pytest.mark.full
 def test_worker_applies_events_and_shuts_down_cleanly(
     client, store, bootstrap_servers: str, publish, valkey_server, tmp_path, settings
 ) -> None:
@@ -38,6 +39,7 @@ def test_worker_applies_events_and_shuts_down_cleanly(
     assert worker.process is None
 
 
+@pytest.mark.full
 def test_worker_commits_its_offsets_and_leaves_the_group_on_sigterm(
     client, store, bootstrap_servers: str, publish, valkey_server, tmp_path
 ) -> None:
@@ -56,6 +58,7 @@ def test_worker_commits_its_offsets_and_leaves_the_group_on_sigterm(
     assert committed == store.positions(configured_projection().partitions)
 
 
+@pytest.mark.full
 def test_both_processes_report_not_ready_without_valkey(tmp_path) -> None:
     environment = {"VALKEY_URL": "redis://127.0.0.1:1/0"}
     with (

@@ -26,7 +26,7 @@ def test_event_updates_the_document_the_index_and_the_offset(client, feed, store
     assert int(client.get(f"read_view:{SHAPE}.1:last-event-ms")) == int(history.now.timestamp() * 1000)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @hypothesis_settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
 def test_any_event_order_and_duplicates_store_identical_data(client, store, data: st.DataObject) -> None:

@@ -87,6 +87,7 @@ def whole_list(path: str, size: int, **query: Any) -> tuple[list[Any], set[int],
     return items, {page["total"] for page in pages}, pages[0].get("pinned", [])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("size", [3, 5])
 def test_all_lists_are_unchanged_by_eviction(posts: list[History], client: Redis, store, size: int) -> None:
     queries = [{"sort": sort, **board} for sort in ("new", "active", "liked") for board in ({}, {"board_id": 2})]
@@ -172,6 +173,7 @@ def test_the_comparison_repairs_a_lost_article_and_no_evicted_one(posts, client:
     assert [document is not None for document in store.documents("article", ["100", "114"])] == [False, True]
 
 
+@pytest.mark.full
 def test_consumer_and_rebuild_finish_a_log_that_is_larger_than_valkeys_memory(
     client, store, owners, settings, bootstrap_servers, publish
 ):

@@ -221,7 +221,7 @@ def test_page_that_is_ahead_counts_only_once_its_events_have_arrived(
     assert projected(owners) == likers_of(post)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(8))
 def test_likes_between_pages_are_not_lost(post: History, feed: Feed, owners: FakeOwners, requested: list, seed: int) -> None:
     rng, waiting = random.Random(seed), []

@@ -140,7 +140,7 @@ def moderated_histories(draw: st.DrawFn) -> History:
 
 @given(history=moderated_histories(), data=st.data())
 @settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
-@pytest.mark.ci
+@pytest.mark.full
 def test_any_order_of_the_topics_and_any_repetition_give_the_same_lists(
     client: Redis, store: ProjectionStore, history: History, data: st.DataObject
 ) -> None:

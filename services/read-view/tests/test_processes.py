@@ -19,6 +19,7 @@ MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 CLOSED_PORT_URL = "http://127.0.0.1:1"
 
 
+@pytest.mark.full
 def test_article_is_served_from_events_while_the_article_and_comment_services_are_down(
     bootstrap_servers: str, publish, valkey_server, tmp_path
 ) -> None:

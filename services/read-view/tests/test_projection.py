@@ -69,7 +69,7 @@ def test_document_does_not_depend_on_the_order_within_a_topic(history: History, 
     assert document(shuffled) == document(history.events)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @given(st.data())
 def test_service_responses_between_events_do_not_change_the_final_document(data: st.DataObject) -> None:
     """Each response is from some point of the article's history, and is merged at any moment before or after it."""

@@ -81,7 +81,7 @@ def test_comparison_leaves_a_correct_projection_unchanged(histories: list[Histor
     assert contents(client, LIVE) == before
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("part", "changes"),
     [
@@ -171,7 +171,7 @@ def test_comparison_removes_an_article_that_the_article_service_has_deleted(
     assert repaired.items() <= contents(client, LIVE).items()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_writes_during_the_comparison_cause_no_repairs(histories: list[History], owners: FakeOwners, feed: Feed) -> None:
     """Writes happen before, between and after the responses. Their events arrive at once, or after the next responses."""
     rng = random.Random(7)
@@ -214,7 +214,7 @@ def test_comparison_leaves_differences_to_a_lagging_consumer(
     assert contents(client, LIVE) == before
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_large_board_is_compared_in_slices(
     histories: list[History], client: Redis, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -262,7 +262,7 @@ def test_comparison_logs_a_valkey_outage(settings: Any, caplog: pytest.LogCaptur
 
 
 @pytest.mark.parametrize("damaged", ["no json", "5", "[]", "{}", '{"likes":{"count":9}}'])
-@pytest.mark.ci
+@pytest.mark.full
 def test_comparison_rebuilds_an_unparsable_document(histories: list[History], client: Redis, damaged: str) -> None:
     before = contents(client, LIVE)
     client.set(f"{LIVE}:document:article:101", damaged)

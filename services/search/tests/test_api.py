@@ -45,7 +45,7 @@ def test_title_matches_rank_first_and_then_texts_by_term_frequency(
 
 @pytest.mark.parametrize("sort", selectors.SORTS)
 @pytest.mark.parametrize("block", [5, 25])
-@pytest.mark.ci
+@pytest.mark.full
 def test_pages_have_every_match_once_while_more_are_written(index: Index, monkeypatch, sort: str, block: int) -> None:
     monkeypatch.setattr("search.ranking.BLOCK", block)
     written = [post("서울" if number % 3 else "제목", "서울 " * (1 + number % 4)) for number in range(23)]
@@ -197,7 +197,7 @@ def test_current_index_is_confirmed_as_far_as_possible_while_a_relay_lags(index:
 
 @pytest.mark.parametrize("block", [7, 100])
 @pytest.mark.parametrize("deletes_unseen", [False, True])
-@pytest.mark.ci
+@pytest.mark.full
 def test_paging_skips_nothing_while_results_are_deleted(index: Index, monkeypatch, block: int, deletes_unseen: bool) -> None:
     monkeypatch.setattr("search.ranking.BLOCK", block)
     written = [post("서울" if number % 3 else "제목", "서울 " * (1 + number % 4)) for number in range(24)]

@@ -32,7 +32,7 @@ def contents() -> list[Any]:
     return [run("SELECT * FROM live_entry ORDER BY article_id, comment_id"), places]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @settings(max_examples=12, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.data())
 def test_any_split_into_batches_gives_the_same_index(index: Index, data: st.DataObject) -> None:

@@ -81,6 +81,7 @@ def rebuild(*options: str) -> dict[str, object]:
     return json.loads(output.getvalue().splitlines()[-1])
 
 
+@pytest.mark.full
 def test_consumer_reads_from_the_beginning_and_continues_after_a_rebuild(index: Index, publish: Publish) -> None:
     (kept, created), (gone, other) = post("서울"), post("서울")
     publish(created, other, kept.like(), kept.comment(), gone.delete())
@@ -113,6 +114,7 @@ def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index
     assert index.found("부산") == [article.article_id]
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("prompt_assignment")
 @pytest.mark.parametrize("how", ["of another log", "newer than the log", "older than a cut"])
 @either_database

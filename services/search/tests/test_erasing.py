@@ -30,6 +30,7 @@ def stored() -> bytes:
     return b"".join(file.read_bytes() for file in Path(data, "base", str(number)).iterdir())
 
 
+@pytest.mark.full
 def test_purge_erases_deleted_words_from_every_database_file(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("search.engines.STEP_PAGES", 2)  # Makes the purge take many steps.
     draw = random.Random(1)

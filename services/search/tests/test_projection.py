@@ -62,7 +62,7 @@ def test_a_republished_event_changes_only_what_differs(index: Index) -> None:
     assert (index.found("댓글"), index.found("바로잡음")) == ([], ["1001"])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.data(), st.sampled_from(["update", "hide", "delete"]))
 def test_any_event_order_and_duplicates_give_the_same_results(index: Index, data: st.DataObject, last: str) -> None:

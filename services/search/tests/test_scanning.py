@@ -30,6 +30,7 @@ def test_search_that_hits_the_scan_limit_is_marked_partial_and_can_be_continued(
     assert len(index.found("red fox")) == 4
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("sort", selectors.SORTS)
 @pytest.mark.parametrize("newest", ["x--x-x-", "xxxxxx"])
 def test_pages_have_every_match_once(index: Index, monkeypatch: pytest.MonkeyPatch, sort: str, newest: str) -> None:
@@ -51,6 +52,7 @@ def test_pages_have_every_match_once(index: Index, monkeypatch: pytest.MonkeyPat
     assert {page["partial"] for page in pages[:-1] if len(page["items"]) < 2} == {True}
 
 
+@pytest.mark.full
 def test_no_match_is_lost_in_an_index_of_many_pages(index: Index) -> None:
     """On SQLite the query for the newest texts is interrupted long before it reaches the oldest match."""
     engine, matches = LIVE.engine, {1, 1901, 1950}

@@ -118,7 +118,7 @@ def test_near_misses_do_not_find_the_text(index: Index) -> None:
         assert index.write(content=content).article_id not in index.found(query), (content, query)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_the_terms_of_the_most_varied_text_fit_into_the_index(index: Index) -> None:
     content = "".join(map(chr, random.Random(1).choices(range(0x20000, 0x2A000), k=65_536)))
     assert sum(len(term.encode()) for term in set(text.terms(content))) < 1 << 20  # PostgreSQL's limit.
@@ -181,7 +181,7 @@ def test_words_may_be_in_the_title_or_in_the_text(index: Index) -> None:
     assert (marked(hit["title"]), marked(hit["excerpt"])) == (["서울"], ["벚꽃"])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=30))
 def test_any_text_is_a_query_and_finds_its_own_title(index: Index, typed: str) -> None:
@@ -203,7 +203,7 @@ def test_excerpt_shows_the_part_with_the_most_query_words(content: str, begins: 
     assert shown.text.startswith(begins) and shown.text.endswith(ends) and len(shown.text) <= 202
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_choosing_an_excerpt_for_many_words_takes_bounded_work(monkeypatch: pytest.MonkeyPatch) -> None:
     words = " ".join(chr(0xAC00 + index) for index in range(100))
     near = Mock(wraps=marking._has_one_near)
@@ -212,7 +212,7 @@ def test_choosing_an_excerpt_for_many_words_takes_bounded_work(monkeypatch: pyte
     assert 0 < near.call_count <= 25_000
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_long_query_is_marked_only_in_the_beginning_of_a_long_text() -> None:
     """The work is bounded, because each word of the query may be compared at each position."""
     content = "a " * 32_000 + "b"

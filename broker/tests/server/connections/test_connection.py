@@ -295,7 +295,7 @@ def test_controller_listener_serves_only_controller_apis(node: Node) -> None:
     assert client.transport.aborted
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("listener", "api"),
     [("PLAINTEXT", api) for api in TABLE if api.listeners == NODES]
@@ -374,7 +374,7 @@ def slots_alive() -> int:
     return sum(isinstance(tracked, Slot) for tracked in gc.get_objects())
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_finished_requests_leave_no_reference_cycles(node: Node, client: Client) -> None:
     gc.collect()
     gc.disable()

@@ -33,7 +33,7 @@ def stored(node: Node, topic: str = "t") -> list[bytes]:
     return [bytes(stored_batch) for _, stored_batch in iter_batches(data)]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("target", range(len(TYPES)), ids=TYPES)
 def test_recompression_changes_only_the_codec(node: Node, target: int) -> None:
     node.topic("t", compression_type=TYPES[target])

@@ -336,7 +336,7 @@ def test_session_beyond_the_limit_is_rejected_after_max_wait() -> None:
         assert second.fetch(share_session_epoch=0).error_code == ErrorCode.NONE
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_session_cannot_grow_without_bound(node: Node) -> None:
     member = Member(node, indexes=tuple(range(3, PARTITIONS_MAX + 3)))
     assert len(partitions(member.fetch())) == PARTITIONS_MAX

@@ -23,7 +23,7 @@ WEB = next(service for service in SERVICES.values() if service.keys)  # Only the
 SIGN_UP = "from board_web.accounts.services import sign_up; sign_up(name='minji', password='long enough', address='127.0.0.1')"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_registered_account_becomes_staff_only_on_explicit_request(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     migrated_databases.copy_into(layout, os.environ)

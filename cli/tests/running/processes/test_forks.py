@@ -168,7 +168,7 @@ def test_shared_modules_are_preloaded_only_during_startup(family: Family, forked
     assert "sched" not in family.portrait(spec)["modules"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_invalid_setting_is_reported_by_the_process_and_not_the_server(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOG_LEVEL", "loud")
     spec = family.layout.manage_process(SERVICES["popular"], "popular", "check")
@@ -201,7 +201,7 @@ time.sleep(600)
     wait_until(lambda: not any(map(is_alive, pids)), "their end")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("modules", [MODULES, BROKER_MODULES], ids=["services", "brokers"])
 def test_preloaded_modules_open_no_file_start_no_thread_and_read_no_settings(modules: tuple[str, ...]) -> None:
     code = """

@@ -36,7 +36,7 @@ def raise_levels(layout: Layout) -> list[str]:
     return [line.partition(";")[0] for line in lines]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_levels_are_raised_once_and_only_on_the_boards_own_cluster(older: str, tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     assert raise_levels(replace(layout, external_broker=older)) == []
@@ -56,7 +56,7 @@ def test_rejected_upgrade_gives_a_warning_with_the_command_to_retry(
     assert warning.endswith(f"broker features --bootstrap-server {older} upgrade --feature transaction.version=3")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_compose_raises_the_levels_once_and_refuses_a_topic_that_loses_events(older: str, tmp_path: Path) -> None:
     def run_topics_container() -> subprocess.CompletedProcess[str]:
         environment = {"KAFKA_BOOTSTRAP_SERVERS": older, "BOARD_DATA": str(tmp_path)}

@@ -139,7 +139,7 @@ def test_account_without_admin_rights_works_if_the_topics_exist(monkeypatch: pyt
             prepare.create_topics(broker.bootstrap_servers, go_on)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_new_topics_get_three_replicas_and_an_existing_one_with_one_gets_a_warning() -> None:
     with Cluster(3, {"default.replication.factor": "1", "min.insync.replicas": "1"}) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
@@ -233,7 +233,7 @@ def test_no_cluster_id_is_generated_for_a_single_or_external_broker(tmp_path: Pa
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_migration_creates_the_tables_and_can_be_repeated(tmp_path: Path) -> None:
     for _ in range(2):
         stores.migrate(Layout(tmp_path), SERVICES["article"], go_on)
@@ -244,7 +244,7 @@ def test_migration_creates_the_tables_and_can_be_repeated(tmp_path: Path) -> Non
     assert len(tables) > 3
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_failed_migration_is_reported_with_its_output(tmp_path: Path) -> None:
     (tmp_path / "article" / "db.sqlite3").mkdir(parents=True)
     with pytest.raises(CliError, match=r"(?s)manage.py migrate of article failed:\n.*unable to open database file"):
@@ -258,7 +258,7 @@ def test_a_migration_ends_when_the_board_is_asked_to_stop(tmp_path: Path) -> Non
     assert time.monotonic() - began < 10
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_keys_are_created_once_and_only_web_gets_the_private_ones(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     stores.make_keys(layout, go_on)

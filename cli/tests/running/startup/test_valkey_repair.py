@@ -36,6 +36,7 @@ def as_a_container(directory: Path) -> None:
     assert subprocess.check_output(["sh", SCRIPT, "echo", "started"], cwd=directory, env=environment).endswith(b"started\n")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("repair", [as_board_up, as_a_container])
 @pytest.mark.parametrize(
     ("files", "keys"),

@@ -130,7 +130,7 @@ def test_only_the_job_skips_partitions_and_only_if_the_last_purge_has_left_nothi
     assert purge.Purge.call_args.kwargs == {"is_selective": is_selective}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("command", "unneeded"), [("purge", {"redis", "kombu"}), ("backup", {"confluent_kafka", "asyncio"})])
 def test_commands_load_no_library_that_they_do_not_need_beside_their_subprocesses(command: str, unneeded: set[str]) -> None:
     program = f"import sys, board_cli.__main__, board_cli.commands.{command}; print(*sys.modules)"

@@ -168,6 +168,7 @@ def test_queues_whose_names_differ_only_in_dots_and_underscores_are_both_usable(
     assert main([project.url, "create", "send_mail"]) == main([project.url, "status", "send.mail", "send_mail"]) == 0
 
 
+@pytest.mark.full
 def test_consumers_together_hold_more_tasks_than_the_window_of_their_group(project, caplog, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.tasks.in_flight.LONG_S", 0.2)
     project.set_group(share_partition_max_record_locks=100)

@@ -40,7 +40,7 @@ def test_outdated_claim_is_ignored():
     assert (election.owner, election.until) == (b"b", 7 + LEASE_S)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_delayed_tasks_reach_one_of_several_consumers_once_and_not_early(project):
     consumers = [project.consume(prefetch=300) for _ in range(3)]
     project.send("work", "next year", eta=datetime.now(UTC) + timedelta(days=365))
@@ -69,7 +69,7 @@ def come_due_behind_a_backlog(project, **options):
     return consumer.finish(30)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("priority", [0, 9])
 def test_a_task_that_is_due_goes_ahead_of_the_backlog(project, priority):
     # The consumer may have prefetched one, and a broker may answer a short fetch with nothing.

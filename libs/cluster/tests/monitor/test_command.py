@@ -50,6 +50,7 @@ def check(servers: str, *words: str) -> int:
     return main(["groups", "--bootstrap-server", servers, "--check", "--seconds", "1", *words])
 
 
+@pytest.mark.full
 def test_check_fails_for_a_group_in_trouble_unless_that_is_ignored(broker, capsys) -> None:
     assert check(broker.bootstrap_servers) == 1
     assert capsys.readouterr().out.startswith("group behind: no members: ")
@@ -104,6 +105,7 @@ def get(url: str) -> requests.Response:
     return requests.get(url, timeout=TIMEOUT_SECONDS)
 
 
+@pytest.mark.full
 def test_server_reports_the_chosen_groups_and_an_outage(broker, tmp_path) -> None:
     with serving(tmp_path / "log", broker.bootstrap_servers, "--ignore", "done") as url:
         wait_until(lambda: "tinykraft_group_lag_seconds{" in get(f"{url}/metrics").text, "the lag in seconds")

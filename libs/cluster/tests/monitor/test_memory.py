@@ -177,6 +177,7 @@ def retained_by(polls: Any) -> Counter[str]:
     return counts
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("has_offline_coordinator", [False, True])
 def test_retained_objects_level_off(has_offline_coordinator: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(samples, "UNSEEN_GROUPS_MAX", 5)

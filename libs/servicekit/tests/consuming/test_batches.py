@@ -136,7 +136,7 @@ def outcome(server, polls):
 ACTIONS = [*["comment", "update", "end"] * 4, "delete", "delete", "like", "view", "hide", "lock", "garbage"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @settings(max_examples=25, deadline=None)
 @given(
     actions=st.lists(st.tuples(st.sampled_from(["3", "4", "6"]), st.sampled_from(ACTIONS)), min_size=10, max_size=20),

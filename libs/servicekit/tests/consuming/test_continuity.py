@@ -83,7 +83,7 @@ def test_topic_recreated_under_a_running_worker_is_read_from_its_beginning(shop:
     assert f"{shop.topic}-0 is read from its beginning" in caplog.text
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_topic_on_another_cluster_is_read_from_its_beginning(shop: Shop, kafka_at, quick_groups, running) -> None:
     with running(shop.consumer()):
         shop.wait_for(*range(5))
@@ -112,7 +112,7 @@ def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplo
     assert caplog.text.count("are lost") == caplog.text.count(f"4 records of {shop.topic}-0 are lost: offsets 5 to 8") == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("position", "first"), [(3, 3), (1000, 0)])
 def test_position_stored_by_an_earlier_release_is_kept_if_the_log_contains_it(
     shop: Shop, running, position: int, first: int

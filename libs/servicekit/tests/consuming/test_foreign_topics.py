@@ -40,6 +40,7 @@ def send(kafka, name):
     return send
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("in_batches", [False, True])
 def test_tombstones_are_skipped(kafka, name, running, settings, send, in_batches):
     settings.INBOX_IN_BATCHES = in_batches
@@ -115,6 +116,7 @@ def test_a_record_in_another_format_names_the_remedy(name, running, send):
     assert "give it a decoder with @decodes" in dead_letters()[0]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("in_batches", [False, True])
 def test_a_decoder_that_fails_is_retried_and_its_letter_is_replayed_as_the_same_event(name, running, settings, send, in_batches):
     settings.INBOX_IN_BATCHES = in_batches

@@ -101,6 +101,7 @@ def warnings_in(caplog):
     return [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING]
 
 
+@pytest.mark.full
 @both_inboxes
 def test_transactions_cost_no_seek_no_request_and_no_warning(shop, running, caplog, inbox_class):
     shop.create()
@@ -125,6 +126,7 @@ def test_gaps_do_not_end_a_batch(shop, running, full_polls):
     assert [len(call.args[1]) for call in shop.inbox.apply_all.call_args_list] == [20]
 
 
+@pytest.mark.full
 def test_compaction_costs_no_seek_no_request_and_no_warning(kafka_at, quick_groups, name, monkeypatch, running, caplog):
     with BrokerThread({"log.cleaner.backoff.ms": "50", **quick_groups}) as broker:
         shop = Shop(kafka_at(broker.bootstrap_servers), name, monkeypatch)
@@ -149,6 +151,7 @@ def test_compaction_costs_no_seek_no_request_and_no_warning(kafka_at, quick_grou
     assert [text for text in warnings_in(caplog) if "position" in text] == []
 
 
+@pytest.mark.full
 @both_inboxes
 def test_records_fetched_before_the_seek_of_a_retry_are_no_gap(shop, running, full_polls, inbox_class):
     shop.create()
@@ -183,6 +186,7 @@ def after_next_fetch(monkeypatch, action):
     wait_until(lambda: polls, "the end of the poll that was running")
 
 
+@pytest.mark.full
 @both_inboxes
 @pytest.mark.parametrize("with_rebalance", [False, True])
 def test_records_fetched_before_the_position_moved_back_are_no_gap(shop, running, monkeypatch, inbox_class, with_rebalance):

@@ -27,6 +27,7 @@ def place(topic, *numbers):
             publish(NewEvent("placed", number, {}, topic=topic))
 
 
+@pytest.mark.full
 def test_run_worker_retries_follows_new_events_and_keeps_groups_apart(kafka, topic, name):
     kafka.create(f"{topic}.{name}-mail.dlt", bills := f"{topic}-bills")
     billed, tries = [], []
@@ -87,6 +88,7 @@ def test_a_group_that_another_database_uses_is_refused(kafka, topic, name, runni
         other.close()
 
 
+@pytest.mark.full
 def test_workers_of_one_database_share_their_group(kafka, topic, name, running, settings):
     settings.KAFKA_BOOTSTRAP_SERVERS = kafka.bootstrap_servers
     handles("placed", topic=topic)(print)

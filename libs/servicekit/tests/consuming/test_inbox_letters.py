@@ -57,7 +57,7 @@ def dead_letters(*arguments):
     return out.getvalue().splitlines()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("in_batches", [False, True])
 def test_swallowed_integrity_error_becomes_a_dead_letter_and_later_events_are_handled(kafka, name, running, settings, in_batches):
     settings.INBOX_IN_BATCHES = in_batches
@@ -76,7 +76,7 @@ def test_swallowed_integrity_error_becomes_a_dead_letter_and_later_events_are_ha
     assert total == "open dead letters: 1"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_dead_letters_can_be_dropped_or_replayed_once_even_after_retention(kafka, name, running):
     # The errors by subject. Bob's name has an escape character, and his error is too large for a record.
     handled, broken = [], {"ada": RetryLater("closed", delay=0), "bob\x1b": ValueError("x" * 2_000_000)}

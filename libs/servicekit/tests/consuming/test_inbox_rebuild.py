@@ -39,6 +39,7 @@ def rebuild(*, is_republished=False):
     return rebuild_of(ClosedLetter)(is_republished=is_republished, progress=lambda done, total: None)
 
 
+@pytest.mark.full
 def test_the_rows_are_replaced_and_a_running_worker_goes_on(kafka, name, running):
     def work(stop):
         make_consumer().run(stop)

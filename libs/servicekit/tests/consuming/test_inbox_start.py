@@ -65,6 +65,7 @@ def command(*arguments):
     return [" ".join(line.split()) for line in out.getvalue().splitlines()]
 
 
+@pytest.mark.full
 @on_sqlite
 @pytest.mark.parametrize(
     ("start", "expected"),
@@ -99,6 +100,7 @@ def test_committed_offsets_without_a_position_are_refused_and_stay(shop, running
     assert sorted(shop.handled) == [3, 4, 10]
 
 
+@pytest.mark.full
 def test_latest_skips_nothing_that_comes_after_the_first_start(shop, running, settings):
     """Neither a restart, nor an added partition, nor a topic that appears later begins at the end."""
     settings.INBOX_START, later_topic = "latest", f"{shop.topic}-later"
@@ -184,6 +186,7 @@ def test_the_command_lists_and_previews_without_a_change(shop):
     assert shop.positions() == []
 
 
+@pytest.mark.full
 def test_a_running_worker_follows_a_move_and_repeats_no_event(shop, running):
     assert command("--to", "latest", "--execute")[-1] == "moved positions: 2"
     with running(make_consumer()):

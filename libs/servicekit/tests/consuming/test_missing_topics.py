@@ -63,6 +63,7 @@ def test_topic_pattern_without_a_match_does_not_stop_the_consumer(kafka, topic, 
     assert "restarts" not in caplog.text
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("creates", [True, False])
 def test_missing_topic_is_auto_created_only_if_the_consumer_allows_it(creates, kafka_at, consumer_of, running):
     with BrokerThread({"auto.create.topics.enable": "true"}) as broker:

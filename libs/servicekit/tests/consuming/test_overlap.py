@@ -189,7 +189,7 @@ def changing_log(broker, *, write_kept, write_lost, later_epoch=None):
     broker.restart(restore="kept")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_inbox_handles_all_new_events_at_offsets_that_it_had_passed(ours, running, caplog):
     shop = Shop(ours, ["orders"])
     ours.create("orders")

@@ -66,7 +66,7 @@ def failing(diary, event, times):
     return tries
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("delay", [0, 0.3])
 def test_a_retried_event_keeps_its_place_in_the_order(kafka, topic, name, diary, running, delay):
     history = History("100")

@@ -81,7 +81,7 @@ def test_committed_offset_is_reset_at_once_for_an_empty_projection(kafka, topic,
         gate.set()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.usefixtures("prompt_commits")
 def test_committed_offset_is_never_ahead_of_the_projection(kafka, topic, name, diary, consumer, running) -> None:
     """The offsets are checked continuously while records flow and a second consumer joins and leaves."""
@@ -211,7 +211,7 @@ def bad_bodies() -> Iterator[tuple[str, bytes]]:
     )
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("what", "value"), list(bad_bodies()))
 @pytest.mark.usefixtures("prompt_commits")
 def test_invalid_record_becomes_a_dead_letter_and_consuming_continues(

@@ -132,6 +132,7 @@ def test_valkey_killed_under_load_neither_loses_nor_repeats_an_event(
         wait_until(lambda: kafka.committed(name) == kafka.ends(topic), "offsets committed")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("under_load", [True, False])
 @pytest.mark.usefixtures("prompt_commits")
 def test_flushed_projection_is_rebuilt_automatically(
@@ -197,6 +198,7 @@ def test_offset_before_the_position_is_never_applied(consumer, topic, diary, sto
     assert store.positions([(topic, 0)]) == {(topic, 0): 9}
 
 
+@pytest.mark.full
 def test_failed_commit_is_repeated_when_the_broker_is_back(kafka_at, name, diary, running) -> None:
     """No new record arrives that would trigger a commit."""
     history = History("100")
@@ -217,6 +219,7 @@ def test_failed_commit_is_repeated_when_the_broker_is_back(kafka_at, name, diary
             wait_until(lambda: sum(kafka.committed(name).values()) == len(events), "offsets committed")
 
 
+@pytest.mark.full
 def test_the_lag_grows_only_while_the_log_cannot_be_read(kafka_at, name, diary, store, running) -> None:
     """The lag is the age of the marks, since the age of the last event cannot tell a quiet topic from a dead broker."""
 
@@ -289,6 +292,7 @@ def test_only_one_asynchronous_commit_is_in_flight_and_the_next_has_the_latest_o
     assert sent[2:] == [{1: 8}]
 
 
+@pytest.mark.full
 def test_flushed_projection_is_not_reported_complete_before_it_has_caught_up(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
 ) -> None:
@@ -312,6 +316,7 @@ def test_flushed_projection_is_not_reported_complete_before_it_has_caught_up(
     assert early == []
 
 
+@pytest.mark.full
 def test_partition_ends_keep_being_recorded_under_steady_traffic(kafka, topic, diary, consumer, running, monkeypatch) -> None:
     """While each fetch returns a record, librdkafka never reports the end of the partition."""
     monkeypatch.setattr("servicekit.consuming.progress.CHECK_SECONDS", 0.25)  # The test counts reports, not seconds.

@@ -15,7 +15,7 @@ from tinykraft.testing import Cluster
 from waiting import wait_until
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_offsets_are_unknown_while_their_leader_is_down_and_known_again_after_an_election(settings) -> None:
     with Cluster(3, {"offsets.topic.num.partitions": "1"}) as cluster:
         servers = settings.KAFKA_BOOTSTRAP_SERVERS = cluster.bootstrap_servers
@@ -43,7 +43,7 @@ def test_offsets_are_unknown_while_their_leader_is_down_and_known_again_after_an
         wait_until(are_known, "the offsets in the leader's new epoch")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("subscription", [["orders", "absent"], ["^ord.*"]], ids=["names", "pattern"])
 def test_the_first_scrape_after_a_restart_of_all_brokers_has_the_lag(settings, monkeypatch, subscription: list[str]) -> None:
     with Cluster(1, {"offsets.topic.num.partitions": "1"}) as cluster:

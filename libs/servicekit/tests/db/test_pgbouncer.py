@@ -39,6 +39,7 @@ def assert_next_clients_have_no_timeout(url: str) -> None:
             assert client.execute("SHOW lock_timeout").fetchone() == ("0",)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("has_pool", [False, True])
 @pytest.mark.parametrize("configuration", [{}, IGNORING], ids=["refusing", "ignoring"])
 def test_session_pooling_keeps_the_timeouts_and_the_options_of_the_url(
@@ -64,6 +65,7 @@ def test_the_last_session_of_a_full_pool_can_be_used(database: Database) -> None
         assert timeouts() == POSTGRES_TIMEOUTS
 
 
+@pytest.mark.full
 def test_migrations_backups_and_purges_work_and_leave_the_timeouts_intact(database: Database, settings: Any) -> None:
     settings.PURGE_LOCK_SECONDS = 60
     OutboxEvent.objects.create(topic="t", key="k", value=b"text", sent_at=timezone.now())

@@ -175,7 +175,7 @@ def test_threads_get_unique_increasing_ids(database: Database) -> None:
     assert WorkerLease.objects.count() == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_processes_get_different_ids(database: Database) -> None:
     program = (
         "import django; django.setup()\nfrom servicekit.ids.generator import next_id\nfor _ in range(3000): print(next_id())"

@@ -54,7 +54,7 @@ def test_take_returns_none_when_all_numbers_are_leased() -> None:
 
 
 @pytest.mark.parametrize("expired", [0, 3, 12])
-@pytest.mark.ci
+@pytest.mark.full
 def test_concurrent_holders_never_get_the_same_number(expired: int, database: Database) -> None:
     WorkerLease.objects.bulk_create(
         WorkerLease(number=number, holder=uuid.uuid4(), expires_ms=NOW_MS - 1) for number in range(expired)

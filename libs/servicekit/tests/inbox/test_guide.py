@@ -36,7 +36,7 @@ def test_plain_json_and_tombstones():
     assert parcel.objects.filter.call_args_list == [((), {"order": "7"})] * 2
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_avro(settings):
     from confluent_kafka.schema_registry.avro import AvroSerializer
     from confluent_kafka.serialization import MessageField, SerializationContext

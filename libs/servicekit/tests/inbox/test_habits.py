@@ -106,7 +106,7 @@ async def is_cancelled(event):
     raise asyncio.CancelledError
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("faulty_handler", "message"),
     [
@@ -254,7 +254,7 @@ async def forgets_to_await(event):
     return add_async(event)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     "handler",
     [
@@ -369,6 +369,7 @@ def second_database(database):
     del connections["second"], connections.settings["second"]
 
 
+@pytest.mark.full
 @on_postgresql
 @pytest.mark.parametrize("catches", [False, True])
 def test_second_database_reconnects_after_its_connection_was_terminated(shop, second_database, catches):

@@ -28,7 +28,7 @@ def test_command_waits_until_another_process_has_migrated(
     assert capsys.readouterr().out == "waiting for the migration servicekit_erasing.0001_vacuum\n"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_command_waits_for_every_topic(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wait_for_setup, "REQUEST_SECONDS", 60)
     with Cluster(1) as cluster:

@@ -241,7 +241,7 @@ def test_a_value_of_another_type_is_not_sent(value: object) -> None:
 
 
 @pytest.mark.parametrize("code", [KafkaError._MSG_TIMED_OUT, KafkaError.UNKNOWN])
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_topic_that_keeps_failing_is_refused_unless_the_whole_cluster_is_down(
     code: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

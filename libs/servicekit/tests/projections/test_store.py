@@ -266,7 +266,7 @@ def test_next_generation_does_not_inherit_a_half_built_one(store: ProjectionStor
     assert built.positions([P0]) == {P0: None}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_clear_deletes_only_the_keys_of_its_generation(store: ProjectionStore, valkey_server: ValkeyServer, name: str) -> None:
     store.merge(ARTICLE, "7", put("live"))
     built = store.next_generation()

@@ -81,7 +81,7 @@ def test_no_process_takes_a_whole_burst_of_connections(web: ServiceProcess) -> N
         assert 8 <= len(ports & client_ports(child_of(web))) <= 56
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_second_server_cannot_share_the_port(web: ServiceProcess) -> None:
     command = [sys.executable, MANAGE, "web", "--port", str(web.port)]
     environment = os.environ | {process_count.VARIABLE: "sample-service=2"}
@@ -90,7 +90,7 @@ def test_a_second_server_cannot_share_the_port(web: ServiceProcess) -> None:
     assert f"cannot listen on {HOST}:{web.port}" in done.stderr
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_even_a_paused_child_dies_with_its_parent(web: ServiceProcess) -> None:
     def refuses_connections() -> bool:
         with socket.socket() as probe:
@@ -101,7 +101,7 @@ def test_even_a_paused_child_dies_with_its_parent(web: ServiceProcess) -> None:
     wait_until(refuses_connections, "the port to be free")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_the_server_fails_when_a_child_dies(web: ServiceProcess) -> None:
     os.kill(child_of(web), signal.SIGKILL)
     assert web.process.wait(30) == 1

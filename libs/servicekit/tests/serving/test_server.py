@@ -49,11 +49,13 @@ main("sample_service.settings")
 """
 
 
+@pytest.mark.full
 def test_open_connections_are_served_after_sigterm(tmp_path: Path) -> None:
     with ServiceProcess(MANAGE, "web", tmp_path / "log", BOARD_DRAIN_SECONDS="300") as web:
         assert_drains(web)
 
 
+@pytest.mark.full
 def test_a_request_that_has_waited_too_long_gets_503(tmp_path: Path) -> None:
     # With a limit of -1 s in this manage.py, every request has waited too long, and every connection is too old.
     (manage := tmp_path / "manage.py").write_text(
@@ -67,6 +69,7 @@ def test_a_request_that_has_waited_too_long_gets_503(tmp_path: Path) -> None:
     assert (answer.headers["Connection"], answer.headers["Cache-Control"]) == ("close", "private, no-cache")
 
 
+@pytest.mark.full
 def test_only_surplus_connections_are_refused_and_a_stop_breaks_an_unfinished_request(tmp_path: Path) -> None:
     limits = "from servicekit.serving import server\nserver.WEB_CONNECTIONS_MAX, server.STOP_TIMEOUT_SECONDS = 5, 1\n"
     (manage := tmp_path / "manage.py").write_text(RESPONSES_SERVICE.replace("urlpatterns =", f"{limits}urlpatterns ="))
@@ -89,6 +92,7 @@ def test_only_surplus_connections_are_refused_and_a_stop_breaks_an_unfinished_re
         assert unfinished.recv(1000) == b""
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "processes", [1, pytest.param(2, marks=pytest.mark.skipif(sys.platform != "linux", reason="needs Linux"))]
 )
@@ -103,6 +107,7 @@ def test_a_request_that_hangs_does_not_keep_a_stopped_server_alive(tmp_path: Pat
         assert web.stop() == 0
 
 
+@pytest.mark.full
 def test_head_204_and_304_get_no_body(tmp_path: Path) -> None:
     (manage := tmp_path / "manage.py").write_text(RESPONSES_SERVICE)
     expected = {

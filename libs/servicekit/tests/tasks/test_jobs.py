@@ -90,6 +90,7 @@ def test_jobs_keep_running_while_each_broker_is_killed_in_turn(cluster: Cluster,
     assert list(Path.cwd().glob("celerybeat*")) == []
 
 
+@pytest.mark.full
 def test_without_share_groups_jobs_run_and_malformed_records_are_skipped(
     without_share_groups: Cluster, valkey_server: ValkeyServer, tmp_path: Path
 ) -> None:
@@ -121,6 +122,7 @@ def test_without_share_groups_jobs_run_and_malformed_records_are_skipped(
         assert jobs.ready().ok and "tasks run without share groups" in jobs.log_text()
 
 
+@pytest.mark.full
 def test_worker_starts_while_the_first_bootstrap_broker_is_down(cluster: Cluster, jobs: Jobs) -> None:
     cluster.kill(cluster.ids[0])
     try:
@@ -131,6 +133,7 @@ def test_worker_starts_while_the_first_bootstrap_broker_is_down(cluster: Cluster
         cluster.wait_until_in_sync()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_signal_ends_the_worker_in_the_middle_of_a_long_job(
     cluster: Cluster, valkey_server: ValkeyServer, tmp_path: Path, number: signal.Signals
@@ -162,6 +165,7 @@ def test_worker_stops_promptly_while_all_brokers_are_down(cluster: Cluster, jobs
         cluster.wait_until_in_sync()
 
 
+@pytest.mark.full
 def test_worker_is_not_ready_until_it_has_reached_a_broker(valkey_server: ValkeyServer, tmp_path: Path) -> None:
     environment = {"KAFKA_BOOTSTRAP_SERVERS": NOBODY, "VALKEY_URL": valkey_server.url}
     with ServiceProcess(MANAGE, "jobs", tmp_path / "log", **environment) as process:

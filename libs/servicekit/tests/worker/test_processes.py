@@ -49,6 +49,7 @@ def command(*arguments: str, **environment: str) -> "subprocess.CompletedProcess
     )
 
 
+@pytest.mark.full
 @both_kinds
 def test_process_starts_becomes_ready_and_stops(kind: str, database: Database, tmp_path: Path) -> None:
     with ServiceProcess(MANAGE, kind, tmp_path / "log") as process:
@@ -59,6 +60,7 @@ def test_process_starts_becomes_ready_and_stops(kind: str, database: Database, t
     assert not [line for line in lines if line["level"] in ("ERROR", "CRITICAL")]
 
 
+@pytest.mark.full
 @both_kinds
 def test_neither_log_nor_health_shows_a_password(kind: str, tmp_path: Path) -> None:
     """The passwords are those of a database and a Valkey that do not answer."""
@@ -74,6 +76,7 @@ def test_neither_log_nor_health_shows_a_password(kind: str, tmp_path: Path) -> N
     assert "cret" not in answer.text + process.log_text()
 
 
+@pytest.mark.full
 @both_kinds
 @on_sqlite
 def test_process_exits_cleanly_on_sigint(kind: str, database: Database, tmp_path: Path) -> None:
@@ -83,6 +86,7 @@ def test_process_exits_cleanly_on_sigint(kind: str, database: Database, tmp_path
     assert process.process.wait(60) == 0
 
 
+@pytest.mark.full
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets `kill` choose the thread")
 @every_kind
 @on_sqlite
@@ -102,6 +106,7 @@ def oldest_other_thread(pid: int) -> int:
     return next(int(thread.name) for thread in others if f"SigBlk:\t{0:016}" in (thread / "status").read_text())
 
 
+@pytest.mark.full
 @on_sqlite
 def test_a_request_that_has_begun_is_finished(database: Database, tmp_path: Path) -> None:
     mark = tmp_path / "mark"
@@ -126,6 +131,7 @@ def accepts(port: int) -> bool:
         return False
 
 
+@pytest.mark.full
 @every_kind
 def test_port_in_use_gives_a_short_error(kind: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
@@ -137,6 +143,7 @@ def test_port_in_use_gives_a_short_error(kind: str) -> None:
     assert "Traceback" not in done.stderr
 
 
+@pytest.mark.full
 @every_kind
 @pytest.mark.parametrize("host", ["192.0.2.7", "no.such.host.invalid"])
 def test_non_local_host_gives_a_short_error(kind: str, host: str) -> None:
@@ -147,6 +154,7 @@ def test_non_local_host_gives_a_short_error(kind: str, host: str) -> None:
     assert "Traceback" not in done.stderr
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("kind", "port"), [("web", "99999"), ("worker", "-1"), ("jobs", "http"), ("web", ""), ("worker", "9" * 5000)]
 )
@@ -173,6 +181,7 @@ def test_invalid_variable_ends_the_process_with_one_line(kind: str, name: str, v
     assert done.stderr.count("\n") == 1
 
 
+@pytest.mark.full
 def test_the_web_process_ends_without_the_key_that_verifies_tokens() -> None:
     done = command("web", "--port", "0", TOKEN_PUBLIC_KEY_FILE="/nonexistent/key.pem")
     assert done.returncode == 2
@@ -180,6 +189,7 @@ def test_the_web_process_ends_without_the_key_that_verifies_tokens() -> None:
     assert done.stderr.count("\n") == 1
 
 
+@pytest.mark.full
 @on_sqlite
 def test_a_worker_ends_while_the_broker_is_away(database: Database, tmp_path: Path) -> None:
     from servicekit.outbox.models import OutboxEvent
@@ -192,6 +202,7 @@ def test_a_worker_ends_while_the_broker_is_away(database: Database, tmp_path: Pa
     assert time.monotonic() - started < 10
 
 
+@pytest.mark.full
 @on_sqlite
 def test_too_large_a_body_is_refused_before_it_is_read(database: Database, tmp_path: Path) -> None:
     with ServiceProcess(MANAGE, "web", tmp_path / "log") as process:
@@ -313,6 +324,7 @@ def test_worker_without_components_names_the_missing_app(settings: Any) -> None:
         make_worker()
 
 
+@pytest.mark.full
 def test_a_worker_needs_no_port() -> None:
     part = FakeComponent("relay", asks_to_end=True)
     assert Worker([part]).run("127.0.0.1", None) == 0

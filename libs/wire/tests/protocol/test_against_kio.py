@@ -93,7 +93,7 @@ def assert_equal_value(mine: Any, other: Any, version: int) -> None:
         assert mine == as_wire(other)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("cls", CLASSES, ids=lambda cls: cls.__name__)
 def test_message_has_the_same_bytes_and_values_as_in_kio(cls: type[Message]) -> None:
     from kio.serial import entity_reader, entity_writer

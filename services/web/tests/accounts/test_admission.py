@@ -85,7 +85,7 @@ def test_closed_board_admits_only_staff_invited_by_the_operator(command: Callabl
     assert User.objects.get().is_staff
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_latest_sign_up_mode_wins_whether_set_by_variable_or_by_staff(settings: Any) -> None:
     def start_with(value: str) -> str:
         """Simulate a start with this value of the variable ("" for unset), and return the mode. Only a changed value applies."""

@@ -137,7 +137,7 @@ def test_sign_ups_are_rate_limited_by_network(limits: Any) -> None:
     assert {post("/v1/accounts", name=f"own{number}", password=PASSWORD).status_code for number in range(3)} == {201}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_concurrent_logins_all_succeed() -> None:
     account_create(name="minji", password=PASSWORD)
 
@@ -166,7 +166,7 @@ def test_login_rate_limit_expires_after_its_window(limits: Any, monkeypatch: pyt
     assert post("/v1/tokens", name="minji", password="x").status_code == 401
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     # The second "ape" is Cyrillic.
     ("first", "second"),

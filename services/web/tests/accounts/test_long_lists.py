@@ -17,6 +17,7 @@ def test_the_tests_have_sqlites_own_limit() -> None:
         User.objects.filter(id__in=TOO_MANY).exists()
 
 
+@pytest.mark.full
 def test_a_page_full_of_mentions_finds_present_and_past_names() -> None:
     # Chinese has no spaces, so each word may begin with any of 19 names.
     words = [chr(0x5000 + number) + "欢迎参加本周六下午的读书会请带上你喜欢的那一本书" for number in range(1000)]
@@ -27,6 +28,7 @@ def test_a_page_full_of_mentions_finds_present_and_past_names() -> None:
     assert found == {words[0]: [present.name], words[-1]: ["Kim"]}
 
 
+@pytest.mark.full
 def test_any_number_of_people_and_pictures_can_be_looked_up() -> None:
     mina = services.account_create(name="mina", password=None)
     assert selectors.names_of([mina.id, *TOO_MANY])[mina.id] == "mina"

@@ -189,7 +189,7 @@ def test_a_reserved_word_in_another_script_is_reserved() -> None:
     assert is_reserved("ΑDΜΙΝ") and is_reserved("ЅТАFF") and is_reserved("ѕуѕtem")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_every_accepted_name_can_be_mentioned() -> None:
     """Every valid name can be written as @name. `words_in` finds a text's mentions, and `names_in` the names they may mean."""
     valid_names = []
@@ -205,7 +205,7 @@ def test_every_accepted_name_can_be_mentioned() -> None:
     assert "ㇷㇷ" in valid_names and not missed_names
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("letter", SCRIPT_LETTERS)
 def test_the_letters_of_the_published_pattern_are_accepted(letter: str) -> None:
     """SCRIPT_LETTERS are the regular expressions for one letter of each script, from the API's pattern for names."""

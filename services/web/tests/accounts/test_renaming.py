@@ -44,6 +44,7 @@ def test_a_change_is_published_once_exported_and_erased_with_the_account() -> No
     assert not FormerName.objects.exists()
 
 
+@pytest.mark.full
 def test_the_old_name_is_reserved_and_the_new_one_fixed_for_30_days() -> None:
     olga, other = person("olga"), person("other")
     renaming.change_own(olga, "helga")

@@ -22,7 +22,7 @@ def test_a_receiver_is_called_once_and_only_for_its_sender() -> None:
     assert signal.send(str) == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_starting_django_imports_no_library_that_only_the_receivers_need() -> None:
     command = [sys.executable, MANAGE, "shell", "--no-imports", "--command", "import sys; print(*sys.modules)"]
     modules = set(subprocess.check_output(command, text=True).split())

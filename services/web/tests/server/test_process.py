@@ -94,7 +94,7 @@ def test_port_in_use_gives_a_clear_error(web: ServiceProcess) -> None:
         call_command("web", "--port", str(web.port))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_behind_a_proxy_http_is_redirected_and_cookies_are_secure(
     database: Database, services: BoardServices, tmp_path: Path

@@ -56,6 +56,7 @@ def get(connection: HTTPConnection, path: str) -> str:
     return response.read().decode()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["sqlite", "postgresql"], indirect=True)
 def test_both_processes_serve_the_same_static_files_and_are_counted(
     web: ServiceProcess, tmp_path: Path, metrics_address: str
@@ -84,6 +85,7 @@ def test_sigterm_ends_the_streams_of_both_processes_and_each_closes_the_applicat
     assert "graceful shutdown exceeded" not in web.log_text()
 
 
+@pytest.mark.full
 def test_preloading_leaves_no_thread_and_no_connection() -> None:
     program = (
         "import psutil, threading; from board_web.server.application import web; from django.db import connection; "

@@ -201,7 +201,7 @@ def test_signal_ends_the_consumer_after_committing_its_offsets(
     assert "has no active members" in described.err
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_consumer_reads_each_record_once_across_a_broker_kill_and_restart(run: Run) -> None:
     with BrokerProcess() as broker:
         produce = ("console-producer", "--topic", "t")

@@ -154,7 +154,7 @@ def test_lagging_controllers_are_reported() -> None:
     assert [text.partition(" is behind")[0] for text in found] == ["controller 3", "controller 4"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_separate_controllers_move_too_and_must_run(capsys: pytest.CaptureFixture[str]) -> None:
     with Cluster(1, controllers=3) as cluster:
 

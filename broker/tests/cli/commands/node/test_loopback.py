@@ -82,7 +82,7 @@ ss --no-header --listening --tcp --numeric | awk '{print $4}'
 """
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("addresses", [["127.0.0.1", "[::1]"], ["127.0.0.1"]], ids=["with IPv6", "without IPv6"])
 def test_bare_broker_listens_only_at_the_addresses_of_localhost(tmp_path: Path, addresses: list[str]) -> None:
     if (

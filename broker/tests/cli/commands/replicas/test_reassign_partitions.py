@@ -57,7 +57,7 @@ def test_invalid_plan_is_rejected_with_the_reason(run: Run, make_topic: MakeTopi
         assert (result.status, result.out) == (1, "") and message in result.err
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_refused_plan_sets_no_throttle_and_starts_no_move(run: Run, tmp_path: Path) -> None:
     with Cluster(1, {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}) as cluster:
         run, path = partial(run, server=cluster.bootstrap_servers), tmp_path / "plan.json"

@@ -130,6 +130,7 @@ def drain(relay: Relay) -> None:
     wait_until(is_drained, "the outbox to be sent", WAIT_SECONDS)
 
 
+@pytest.mark.full
 def test_a_hot_key_waits_for_its_first_row_only(topic: Topic, relay: Relay, before_row: Any, monkeypatch: Any) -> None:
     has_unreported_rows = []
     before_row.update(dict.fromkeys(range(1, ROWS), lambda producer: has_unreported_rows.append(len(producer) > 0)))

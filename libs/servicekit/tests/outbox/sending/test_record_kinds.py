@@ -73,6 +73,7 @@ def read(kafka: Any, topic: str) -> list[Record]:
         return [as_record(message) for _, message in records(consumer, log_ranges(consumer, [topic], TIMEOUT_SECONDS))]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("subject", ["7", "차" * 100], ids=["short", "hashed"])
 @pytest.mark.parametrize("repeats", [1, 3], ids=["one at a time", "pipelined"])
 def test_all_kinds_of_records_of_a_key_arrive_in_order(kafka: Any, topic: str, relay: Relay, subject: str, repeats: int) -> None:
@@ -130,6 +131,7 @@ def test_the_header_traceparent_names_the_send_span_or_is_the_callers(
     assert [int(header.split("-")[2], 16) for header in traced] == [span.context.span_id for span in sends]
 
 
+@pytest.mark.full
 @on_sqlite
 @pytest.mark.parametrize("large", [{"data": bytes(19_000)}, {"headers": {"note": "x" * 19_000}}], ids=["value", "header"])
 def test_the_largest_record_that_publish_accepts_can_be_sent(

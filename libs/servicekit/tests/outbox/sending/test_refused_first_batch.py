@@ -60,6 +60,7 @@ def test_the_event_is_sent_again_before_the_next_one_of_its_key(proxy, relay, ca
     assert "events for orders are sent again: the record was reported as delivered without an offset" in caplog.text
 
 
+@pytest.mark.full
 def test_the_later_events_of_a_hot_key_do_not_overtake_its_lost_first_one(proxy, relay) -> None:
     publish(["hot", "quiet", *["hot"] * 8])
     refusal = proxy.refuse(TOPIC, hold_seconds=WAIT_SECONDS)

@@ -289,7 +289,7 @@ def test_stopped_relay_releases_the_lease_for_the_next_one(broker: FakeBroker) -
     assert broker.values("a") == ["a1", "a2"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_relay_stops_promptly_while_the_broker_does_not_respond(relay: Relay, broker: FakeBroker) -> None:
     broker.silent = True
     write("a", "a1")

@@ -76,6 +76,7 @@ def server(other_url: str, django_db_blocker: Any, monkeypatch: pytest.MonkeyPat
         yield Server(other_url, superuser)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("database", "statement"), [("notes", "SELECT 1"), ("other", "SELECT pg_current_xact_id()")])
 def test_an_open_transaction_of_another_role_is_named(server: Server, database: str, statement: str) -> None:
     with psycopg.connect(server.url, dbname=database, autocommit=True) as session:
@@ -106,6 +107,7 @@ def test_a_prepared_transaction_is_named(server: Server) -> None:
     server.expect_erasure()
 
 
+@pytest.mark.full
 def test_a_query_on_a_standby_is_named(server: Server) -> None:
     with peer.standby(server.url) as url, psycopg.connect(url, autocommit=True) as session:
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")

@@ -176,6 +176,7 @@ def test_a_compacted_log_that_ends_too_early_is_a_fault(log: Log) -> None:
     assert fault() == "older log"
 
 
+@pytest.mark.full
 @any_event
 def test_an_equal_event_at_the_offset_of_a_lost_one_is_a_fault(log: Log, event: NewEvent) -> None:
     log.create(NOT_YET_COMPACTED)
@@ -187,6 +188,7 @@ def test_an_equal_event_at_the_offset_of_a_lost_one_is_a_fault(log: Log, event: 
     assert fault() == "older log"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("others", [2, 3], ids=["at its end", "beyond its end"])
 def test_a_loss_is_found_after_the_relay_has_gone_on_behind_the_records_of_others(log: Log, others: int) -> None:
     log.create({})

@@ -130,7 +130,7 @@ def test_text_takes_along_only_the_files_that_its_readers_could_open(export: Exp
     assert (len(export.warnings), export.summary["hidden"]) == (5, 1)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_many_and_large_files_with_any_names_return_in_place(export: Export, kim: User, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(archives, "BYTES_MAX", 20_000)
     names = ["회의록 (1) 100%.pdf", "kim@example.org.txt", 'a\\b:"c".txt', "가" * 250 + ".txt", *["same.txt"] * 21]

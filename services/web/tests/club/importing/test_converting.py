@@ -439,7 +439,7 @@ def published(settings):
     return contents
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("is_beyond_the_limit", [False, True])
 def test_no_picture_keeps_its_location(board, settings, monkeypatch, is_beyond_the_limit):
     if is_beyond_the_limit:
@@ -463,7 +463,7 @@ def test_no_picture_keeps_its_location(board, settings, monkeypatch, is_beyond_t
     assert all(f"{name} is not imported" in board.report for name in left_out)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_picture_that_is_too_large_is_not_zipped_instead(board):
     Image.new("1", (9000, 9000)).save(board.work / "large.png", exif=exif())
     board.run(line(id=1, text="Hike", files=["large.png"]))

@@ -58,7 +58,7 @@ def test_export_is_written_once_and_only_its_owner_can_fetch_it(join: Join, gues
     assert [path.stat().st_mode & 0o777 for path in directory.iterdir()] == [0o600]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_member_has_one_export_and_requests_are_rate_limited(join: Join, directory: Path) -> None:
     minji = join("minji")
     for _ in range(limits.DOWNLOADS_PER_ACCOUNT):

@@ -66,7 +66,7 @@ def test_pages_hide_a_deleted_accounts_texts_before_the_services_remove_them(joi
     assert "secret" not in jun.get(f"/c/{comment['id']}/reply").html + jun.get(f"/c/{reply['id']}/reply").html
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_staff_delete_the_account_of_a_suspended_member(join: Join) -> None:
     olga, minji, jun = join("olga", is_staff=True), join("minji"), join("jun")
     join("tom", is_staff=True)

@@ -388,7 +388,7 @@ def test_waiting_mails_are_bounded(mailbox: Mailbox, monkeypatch: pytest.MonkeyP
     assert len(run_tasks()) == 2
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("scheme", ["smtp+starttls", "smtps"])
 def test_smtp_password_is_sent_only_to_a_trusted_server_and_never_logged(
     scheme: str, request: pytest.FixtureRequest, join: Join

@@ -75,6 +75,7 @@ def log_in(code: str = "", password: str = PASSWORD) -> Page:
     return Visitor("en").post("/login", name="olga", password=password, code=code)
 
 
+@pytest.mark.full
 def test_turning_it_on_needs_password_and_code_and_ends_other_sessions_and_tokens(new_phone: Phone, join: Join) -> None:
     browser, other = new_phone.visitor, Visitor()
     other.post("/login", name="olga", password=PASSWORD)
@@ -92,6 +93,7 @@ def test_turning_it_on_needs_password_and_code_and_ends_other_sessions_and_token
     assert log_in(new_phone.totp.at(new_phone.time)).status == 422  # Turning it on has used this code.
 
 
+@pytest.mark.full
 def test_each_code_logs_in_once_however_it_is_typed(phone: Phone) -> None:
     assert "together with a code" in log_in().text
     code = phone.next_code()
@@ -122,6 +124,7 @@ def test_only_one_of_concurrent_uses_of_a_code_succeeds(phone: Phone) -> None:
             assert sum(threads.map(use, [code] * 4)) == 1
 
 
+@pytest.mark.full
 def test_guesses_are_limited_for_minutes_and_for_the_day(phone: Phone) -> None:
     for _ in range(limits.CODES_PER_DAY // limits.CODES_PER_WINDOW):
         for _ in range(limits.CODES_PER_WINDOW):
@@ -151,6 +154,7 @@ def test_tokens_and_the_log_in_beside_a_kept_form_need_the_code(phone: Phone) ->
     assert guest.get(PAGE).status == 200
 
 
+@pytest.mark.full
 def test_a_reset_needs_a_code_and_keeps_the_factor(phone: Phone) -> None:
     guest = Visitor()
     guest.get(re.findall(r"/reset\?key=\S+", manage("reset_link", "olga"))[0])
@@ -226,6 +230,7 @@ def test_a_download_needs_permission_password_and_code(new_phone: Phone, archive
     assert download(new_phone) == archive and backups.has_copy()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cause", ["forbid", "remove", "staff"])
 def test_the_permission_ends_and_does_not_come_back(phone: Phone, archive: bytes, cause: str) -> None:
     manage("staff", "--second-factor=allow", "olga")

@@ -92,7 +92,7 @@ def delete_account(user: User) -> None:
     leaving.account_delete(user, by=None)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("action", [change_password, reset_password, suspend_briefly, add_second_factor, delete_account])
 def test_a_change_of_the_account_ends_its_refresh_tokens(mina: User, action: Callable[[User], Any]) -> None:
     app = log_in()

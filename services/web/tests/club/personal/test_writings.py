@@ -150,6 +150,7 @@ def download(visitor: Visitor) -> Any:
     return visitor.client.post("/settings/data")
 
 
+@pytest.mark.full
 def test_download_is_complete_or_fails_with_503(story: Story, services: BoardServices, settings: Any) -> None:
     User.objects.filter(id=story.minji.id).update(email="minji@example.org")
     Block.objects.create(user=story.minji, blocked=story.jun, created_at=now())
@@ -212,6 +213,7 @@ def erase_round(eraser: account_eraser.AccountEraser, stop: threading.Event | No
     return Departure.objects.get()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("left_days_ago", [0, 10])
 def test_a_clock_that_was_set_back_postpones_no_erasure(
     story: Story, monkeypatch: pytest.MonkeyPatch, left_days_ago: int
@@ -228,6 +230,7 @@ def test_a_clock_that_was_set_back_postpones_no_erasure(
     assert story.left_of_minji()["comments"] == [] and Departure.objects.get().left_at <= now()
 
 
+@pytest.mark.full
 def test_erasure_removes_all_but_the_threads_of_others_despite_interruptions(
     story: Story, services: BoardServices, settings: Any
 ) -> None:
@@ -265,6 +268,7 @@ def test_erasure_removes_all_but_the_threads_of_others_despite_interruptions(
     assert erase_round(eraser).due_at is None
 
 
+@pytest.mark.full
 def test_post_is_kept_for_another_members_comment_even_if_that_comment_is_hidden(story: Story) -> None:
     ask("PUT", f"{story.comments}/{story.ids['about discussed']}/hidden", user=story.olga, body={"reason": "spam"})
     leaving.account_delete(story.minji, by=story.minji)
@@ -272,6 +276,7 @@ def test_post_is_kept_for_another_members_comment_even_if_that_comment_is_hidden
     assert story.ids["discussed"] in [post["id"] for post in story.left_of_minji()["posts"]]
 
 
+@pytest.mark.full
 def test_posts_on_a_board_that_their_writer_cannot_read_are_erased_too(story: Story, settings: Any) -> None:
     boards = f"{settings.ARTICLE_URL}/v1/boards"
     body = {"slug": "committee", "name_ko": "운영", "name_en": "Committee", "reading": "staff"}
@@ -287,6 +292,7 @@ def test_posts_on_a_board_that_their_writer_cannot_read_are_erased_too(story: St
         ask("PATCH", f"{boards}/{staff_board_id}", user=story.olga, body={"reading": "everybody"})
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("leaves_at_once", [False, True])
 def test_confirming_an_imported_authors_address_takes_over_their_texts_and_files(
     story: Story, settings: Any, tmp_path: Path, leaves_at_once: bool
@@ -317,6 +323,7 @@ def test_confirming_an_imported_authors_address_takes_over_their_texts_and_files
     assert list(writings.articles(stand_in)) == [[]] and not Author.objects.exists()
 
 
+@pytest.mark.full
 def test_archive_outlasts_a_rejected_sign_up_and_goes_when_staff_erase_its_author(
     story: Story, services: BoardServices, service_urls: dict[str, str], settings: Any, tmp_path: Path
 ) -> None:

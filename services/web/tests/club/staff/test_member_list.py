@@ -354,7 +354,7 @@ def test_hidden_and_struck_out_rows_are_unticked() -> None:
     }
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_formulas_escapes_and_formatted_empty_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     content = workbook(now=[["Name", "Email"], ["Ann Lee_x000D_", "a@x.org_x000D_"], ["Bo", "=C3"]])
     ann = ("Ann Lee", "a@x.org")

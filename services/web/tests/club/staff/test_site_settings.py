@@ -51,7 +51,7 @@ def test_appearance_and_rules_are_saved_separately(staff: Visitor, guest: Visito
     assert (current.site.name, current.site.accent, current.site.rules) == ("Walkers", "pine", "")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_wide_logo_is_kept_whole_until_it_is_removed(staff: Visitor, guest: Visitor) -> None:
     assert staff.post("/mod/site", PAGE, site_name="Hikers", logo=png(800, 200)).status == 303
     (path,) = re.findall(r'<img class="logo" src="([^"]+)"', guest.get("/login").html)
@@ -139,7 +139,7 @@ def test_page_works_while_the_article_service_is_down(staff: Visitor, monkeypatc
     assert staff.post("/mod/reading", PAGE, mode="closed").status == 303 and admission.mode() == "closed"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.usefixtures("policy", "_parts_respond")
 @pytest.mark.parametrize("language", ["en", "ko"])
 def test_a_clubs_staff_pages_have_no_technical_words(

@@ -112,6 +112,7 @@ def test_viewers_are_kept_until_the_post_is_30_days_old(client: Redis) -> None:
     assert not client.keys("board_web:views:*")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_small_audience_is_exact_and_a_large_one_is_bounded(client: Redis) -> None:
     post = post_of_age(29)

@@ -147,6 +147,7 @@ def warning() -> str | None:
     return collector.warning()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("command", "reply"),
     [
@@ -266,6 +267,7 @@ def test_mail_has_the_texts_as_they_are_at_sending_time(club: Club) -> None:
     assert "corrected" in text and "secret" not in text and "outdated" not in text and club.retry() == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("frequency", "counts"), [("at_once", [50, 2]), ("daily", [50])])
 def test_a_mail_has_fifty_texts_at_most(club: Club, frequency: str, counts: list[int]) -> None:
     club.subscribe(frequency)

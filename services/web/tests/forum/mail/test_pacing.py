@@ -53,6 +53,7 @@ def clean_up(monkeypatch: pytest.MonkeyPatch) -> None:
     make_mail_collector().run_once(threading.Event())
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("command", "reply", "logins"),
     [("EHLO", "421 busy", 1), ("MAIL", "421 4.7.0 later", 1), ("DATA", QUOTA, 3), ("RCPT", "554 not now", 3)],
@@ -114,6 +115,7 @@ def test_a_throttled_reset_is_retried_before_bulk_mail(club: Club, guest: Visito
     assert pacing.paused_until() > ResetMail.objects.get().due_at
 
 
+@pytest.mark.full
 def test_the_budget_spreads_bulk_mail_over_days_and_loses_none(club: Club, monkeypatch: pytest.MonkeyPatch) -> None:
     club.subscribe()
     pacing.set_daily_budget(2)

@@ -57,6 +57,7 @@ def links(html: str) -> list[str]:
     return re.findall('<a class="mention" href="[^"]+">@(.*?)</a>', html)
 
 
+@pytest.mark.full
 def test_real_world_names_can_sign_up_log_in_and_be_mentioned(guest: Visitor) -> None:
     for name in NAMES:
         assert send("/v1/accounts", name).json()["name"] == name
@@ -73,6 +74,7 @@ def test_real_world_names_can_sign_up_log_in_and_be_mentioned(guest: Visitor) ->
         assert {send("/v1/accounts", name).json()["errors"][0]["code"] for name in names} == {code}
 
 
+@pytest.mark.full
 def test_names_in_other_scripts_work_wherever_a_name_is_used(join: Join, settings: Any) -> None:
     for name in OTHER_SCRIPTS:
         member = join(name)
@@ -89,6 +91,7 @@ def test_names_in_other_scripts_work_wherever_a_name_is_used(join: Join, setting
         assert quote(name) in download["Content-Disposition"] and json.loads(download.getvalue())["account"]["name"] == name
 
 
+@pytest.mark.full
 def test_names_that_look_different_coexist_and_each_logs_in(guest: Visitor) -> None:
     names = ["Ian", "Lan", "Lân", "Mamie", "Marnie"]
     assert [send("/v1/accounts", name).json()["name"] for name in names] == names
@@ -131,6 +134,7 @@ def test_accounts_that_release_0_12_created_during_a_rolling_upgrade_get_their_k
     assert [send("/v1/accounts", name).status_code for name in ("lisalee", "Marn.ie", "Br.ae", "Mamie")] == [409, 409, 409, 201]
 
 
+@pytest.mark.full
 def test_login_by_email_shares_the_rate_limit_of_the_account_name(guest: Visitor) -> None:
     account_create(name="minji", password=PASSWORD, email="Home@example.org")
     account_create(name="jun", password=PASSWORD + "2", email="home@example.org")
@@ -144,6 +148,7 @@ def test_login_by_email_shares_the_rate_limit_of_the_account_name(guest: Visitor
     assert send("/v1/tokens", "nobody@example.org").status_code == 401
 
 
+@pytest.mark.full
 def test_one_link_admits_several_who_wait_for_approval(join: Join, guest: Visitor) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     staff.post("/mod/sign-up", mode="invitation", approval="on")
@@ -184,6 +189,7 @@ def test_member_list_is_paginated_searchable_and_completes_names(guest: Visitor,
         assert guest.get(f"/members/names?q={quote(query)}").response.json()["names"] == names, query
 
 
+@pytest.mark.full
 def test_a_profile_is_shown_exported_cleared_and_erased(join: Join) -> None:
     staff, member = join("olga", is_staff=True), join("minji")
     photo = io.BytesIO()
@@ -223,6 +229,7 @@ def test_only_existing_members_are_linked_and_only_the_writer_is_warned_of_too_m
     assert "Too many mentions" not in page.text and links(page.html) == ["olga", *names]
 
 
+@pytest.mark.full
 def test_login_with_another_spelling_shares_the_rate_limit_of_the_account(guest: Visitor) -> None:
     for name, typed in {"박 영희": "박영희", "Nguyễn Văn An": "Nguyen Van An", "j.kim": "JKIM"}.items():
         account_create(name=name, password=PASSWORD)

@@ -101,7 +101,7 @@ def test_staff_see_both_the_reported_and_the_edited_text(
     assert INSULT in staff.get("/mod").text
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("way", ["page", "page, with comments", "comment", "REST", "account"])
 def test_report_stays_open_when_the_author_deletes_the_text(
     way: str, staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
@@ -150,7 +150,7 @@ def test_report_keeps_the_text_that_its_form_showed(
     assert "Your report has been sent" in member.get(response.location).text and INSULT in staff.get("/mod").text
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_dismissal_closes_only_the_reports_that_staff_have_seen(
     staff: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -230,7 +230,7 @@ def test_the_copy_is_erased_30_days_after_its_last_report_was_closed(
     assert not any(INSULT.encode() in file.read_bytes() for file in directory.iterdir() if file.is_file())
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_staff_see_the_reported_pictures_until_the_copy_is_erased(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, settings: Any, tmp_path: Path
 ) -> None:
@@ -282,7 +282,7 @@ def test_a_picture_that_is_still_in_use_outlasts_the_copy(
     assert member.client.get(address.path).getvalue().startswith(b"\xff\xd8")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_reports_of_earlier_releases_can_be_shown_and_dismissed(staff: Visitor, member: Visitor, services: BoardServices) -> None:
     """Reports from before copies were kept can still be shown and dismissed after the migration."""
     post = services.article(content=INSULT)

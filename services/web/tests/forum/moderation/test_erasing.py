@@ -52,6 +52,7 @@ def stored() -> set[str]:
     return {*ReportedText.objects.values_list("content", flat=True), *Report.objects.values_list("note", flat=True)} - {""}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("has_old_reports", [False, True])
 def test_deleting_a_post_erases_all_its_copies_and_those_of_its_comments(
     staff: Visitor, member: Visitor, services: BoardServices, has_old_reports: bool
@@ -87,6 +88,7 @@ def test_a_copy_that_staff_keep_outlasts_the_deletion_until_they_erase_it(
     assert stored() == set() and staff.get(paths[1]).status == 404
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_reported", [True, False])
 def test_the_files_of_a_deleted_text_go_with_the_next_purge_although_nobody_has_opened_them(
     staff: Visitor, member: Visitor, join: Join, services: BoardServices, settings: Any, tmp_path: Path, is_reported: bool
@@ -105,6 +107,7 @@ def test_the_files_of_a_deleted_text_go_with_the_next_purge_although_nobody_has_
     assert not list(settings.MEDIA_ROOT.rglob("*.txt"))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("reason", "is_erased"), [("privacy", True), ("abuse", False)])
 @pytest.mark.parametrize("decision", ["dismiss", "hide", "edit"])
 def test_other_decisions_preselect_erasing_for_personal_information(
@@ -143,6 +146,7 @@ def test_hiding_instead_of_deleting_keeps_the_copy(staff: Visitor, member: Visit
     assert stored() == {"insult"}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("way", ["page", "page, keeping", "REST"])
 def test_removing_a_spammer_erases_the_copies_of_all_that_goes(
     staff: Visitor, member: Visitor, join: Join, services: BoardServices, way: str

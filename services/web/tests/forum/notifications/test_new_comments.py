@@ -48,7 +48,7 @@ def new_ones(html: str) -> list[str]:
     return re.findall(r'<li id="c(\d+)" class="new"', html)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_comments_since_the_last_visit_are_marked_only_for_that_member(
     join: Join, guest: Visitor, services: BoardServices, post: str, write: Write, is_stored: bool
@@ -177,7 +177,7 @@ def test_list_does_not_count_new_comments_of_blocked_people(join: Join, services
     assert marks(minji) == ["4"]  # Without the comment service, the blocked person's comment cannot be left out.
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_unseen_comments_on_a_later_page_keep_their_mark_after_a_newer_reply_was_shown(
     join: Join, post: str, write: Write, is_stored: bool

@@ -84,7 +84,7 @@ def test_a_suspension_ends_sessions_for_good_and_is_explained_after_the_right_pa
     assert active.get("/settings/password").status == 200
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("seconds", "says"), [(1, "in 1 minute."), (61, "in 2 minutes."), (7201, "in 3 hours.")])
 def test_rate_limited_post_keeps_its_text_and_shows_how_long_to_wait(
     join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch, seconds: int, says: str

@@ -99,7 +99,7 @@ def test_a_new_password_ends_other_sessions(join: Join, guest: Any) -> None:
     assert guest.post("/login", name="minji", password=new).status == 303
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     "address", ["https://evil.example/", "//evil.example", "/\\evil.example", "javascript:alert(1)", "http:evil"]
 )

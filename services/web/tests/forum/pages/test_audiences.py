@@ -83,6 +83,7 @@ def warnings_for(writer: Visitor, slug: str, content: str) -> list[str]:
     return warnings(writer.post("/b/free/new", board=slug, title="", content=content, preview="warnings"))
 
 
+@pytest.mark.full
 def test_form_with_a_warning_is_shown_again_once_and_then_published(club: Club, olga: Visitor, services: BoardServices) -> None:
     post = club.post(COMMITTEE, writer_id=olga.id)["id"]
     comment = services.comment(post, writer_id=olga.id)["id"]
@@ -126,6 +127,7 @@ def test_warning_appears_only_for_mentioned_members_who_cannot_read_the_post(clu
     assert warnings_for(join("jun"), LOUNGE, "@Mina") == warnings_for(olga, PUBLIC, "@Mina") == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("side", [0, 100], ids=["attachment", "picture"])
 def test_warning_appears_for_a_colleagues_file_on_a_board_with_more_readers(club: Club, olga: Visitor, side: int) -> None:
     boards = PUBLIC, LOUNGE, COMMITTEE  # From the most readers to the fewest.

@@ -64,7 +64,7 @@ def test_staff_reorder_boards(join: Join, guest: Visitor, services: BoardService
     assert menu(guest) == [second, first, *others]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("slug", "name", "field"),
     [("free", "산행", "slug"), ("load", "산행", "slug"), ("산 행", "산행", "slug"), ("hikes", " ", "name_ko")],

@@ -9,7 +9,7 @@ from board_web.shared.clients import board
 from page_visitor import Visitor
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("is_blocking", "new_post_count"), [(False, 3), (True, 3), (True, 110)], ids=["no block", "block", "block and many new posts"]
 )

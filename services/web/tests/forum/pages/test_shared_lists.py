@@ -23,6 +23,7 @@ def _keep_entries(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(member_cache, "RENEW_SECONDS", 600)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("route", "path"),
     [
@@ -43,6 +44,7 @@ def test_page_shares_the_entries_of_the_api_until_a_post_changes(
     assert "before" not in minji.get(path).text and "after" in minji.get(path).text
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path", ["/", "/b/free", "/popular"])
 def test_marks_and_blocks_of_one_member_reach_no_other(path: str, join: Join, services: BoardServices) -> None:
     minji, jun, hana = join("minji"), join("jun"), join("hana")
@@ -55,6 +57,7 @@ def test_marks_and_blocks_of_one_member_reach_no_other(path: str, join: Join, se
         assert "by minji" in html and 'class="unread"' not in html
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("path", ["/", "/b/free"])
 def test_own_new_post_is_added_to_the_shared_list_for_its_writer_only(path: str, join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("jun")

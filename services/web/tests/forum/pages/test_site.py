@@ -59,7 +59,7 @@ def test_members_cannot_change_the_site(join: Join, guest: Visitor) -> None:
 
 
 @pytest.mark.parametrize("change", [{"site_name": " "}, {"site_name": "가" * 41}, {"content": "x" * (RULES_MAX + 1)}])
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_refused_form_keeps_its_text(join: Join, change: dict[str, str]) -> None:
     page = join("olga", is_staff=True).post("/mod/site", **FORM | change)
     assert page.status == 422 and FORM["tagline"] in page.html and f'id="id_{next(iter(change))}_error"' in page.html

@@ -119,7 +119,7 @@ FILE_NAMES = [
 ]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_name_survives_a_plain_form_the_editor_and_the_rest_api(mina: Visitor, api: Client, services: BoardServices) -> None:
     for name in FILE_NAMES:
         # A browser's form sends a quotation mark in a file name as %22.

@@ -99,6 +99,7 @@ def test_files_are_served_by_web_and_erased_with_all_versions(
     assert minio.keys(bucket) == foreign
 
 
+@pytest.mark.full
 def test_an_outage_is_503_and_only_a_lost_file_is_404(bucket: str, mina: Visitor, settings: Any) -> None:
     kept, lost = add_picture(mina), add_picture(mina)
     default_storage.delete(name := lost.file_name(lost.address.path))
@@ -120,6 +121,7 @@ def test_an_upload_that_another_replica_has_finished_stays(bucket: str, mina: Vi
     assert shows_scene(opened(mina.client.get(add_picture(mina).address.path).getvalue()))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("variable", "value", "message"),
     [
@@ -135,6 +137,7 @@ def test_a_wrong_setting_is_explained(bucket: str, monkeypatch: Any, variable: s
         call_command("uploads", "check")
 
 
+@pytest.mark.full
 def test_a_timeout_opens_the_circuit_breaker(bucket: str, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in {"READ_TIMEOUT_SECONDS": 0.05, "ATTEMPTS": 1, "BREAKER_OPEN_SECONDS": 3600}.items():
         monkeypatch.setattr(f"board_web.shared.uploads.bucket.{name}", value)
@@ -162,6 +165,7 @@ def test_credentials_that_cannot_list_versions_delete_only_in_an_unversioned_buc
         assert not minio.keys(storage.bucket_name)
 
 
+@pytest.mark.full
 def test_a_move_replaces_a_partial_copy_and_refuses_its_own_source(minio: Minio, bucket: str, tmp_path: Path) -> None:
     default_storage.save(NAME, ContentFile(b"whole"))
     # The target already has a partial copy, as after an interrupted move.
@@ -172,6 +176,7 @@ def test_a_move_replaces_a_partial_copy_and_refuses_its_own_source(minio: Minio,
     assert (tmp_path / NAME).read_bytes() == b"whole" and not minio.keys(bucket)
 
 
+@pytest.mark.full
 def test_an_attachment_is_served_copied_and_erased(minio: Minio, bucket: str, mina: Visitor, tmp_path: Path) -> None:
     mina.post("/b/free/new", board="free", title="회의", content="", files=SimpleUploadedFile("회의록.hwp", b"minutes"))
     assert mina.client.get(Picture.objects.get().address.path).getvalue() == b"minutes"
@@ -181,6 +186,7 @@ def test_an_attachment_is_served_copied_and_erased(minio: Minio, bucket: str, mi
     assert not minio.keys(bucket)
 
 
+@pytest.mark.full
 def test_a_purge_erases_what_is_behind_a_delete_marker_unless_a_picture_needs_it(
     minio: Minio, bucket: str, mina: Visitor
 ) -> None:
@@ -196,6 +202,7 @@ def test_a_purge_erases_what_is_behind_a_delete_marker_unless_a_picture_needs_it
     assert minio.keys(bucket) == surviving_keys and list(Picture.objects.all()) == [picture]
 
 
+@pytest.mark.full
 def test_no_purge_succeeds_while_the_bucket_keeps_a_deleted_file(
     minio: Minio, bucket: str, mina: Visitor, monkeypatch: Any
 ) -> None:

@@ -104,7 +104,7 @@ def test_a_large_image_is_in_an_unnamed_file_unless_the_disk_is_full(
     assert str(tmp_path) not in mappings.read_text()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(("side", "status"), [(100, 0), (6000, -signal.SIGKILL)])
 def test_on_macos_the_decoder_is_killed_when_it_takes_too_much_memory(side: int, status: int) -> None:
     # Linux passes the peak memory of a process on through `exec`, but not through `fork`.

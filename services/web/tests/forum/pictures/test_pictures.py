@@ -162,7 +162,7 @@ def with_size(data: bytes, width: int, height: int) -> bytes:
     return data[:size_offset] + struct.pack(">HH", height, width) + data[size_offset + 4 :]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("data", "code"),
     [
@@ -182,7 +182,7 @@ def test_invalid_picture_is_rejected_and_not_stored(mina: Visitor, uploads: Path
     assert not stored(uploads) and not Picture.objects.exists()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("module", "name", "value", "status", "code"),
     [

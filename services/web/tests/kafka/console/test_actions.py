@@ -54,6 +54,7 @@ def test_a_request_without_the_csrf_token_does_nothing(join: Any, started: list)
     assert started == []
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("name", "value"), [("MODE", "club"), ("PUBLIC_URL", "http://testserver"), ("CONTROL", None)])
 def test_other_boards_have_no_actions(join: Any, log: Log, settings: Any, name: str, value: object) -> None:
     log.commit("my/group", "user-topic", 0)
@@ -159,6 +160,7 @@ def test_a_skip_passes_the_previewed_record_and_no_other(staff: Any, log: Log) -
     assert offsets_of("blocked") == {"article-topic-0": 5}
 
 
+@pytest.mark.full
 def test_offsets_and_groups_are_deleted_unless_a_member_uses_them(staff: Any, log: Log, orders: None) -> None:
     log.commit("moved", "orders", 1)
     log.commit("moved", "user-topic", 0)

@@ -63,6 +63,7 @@ def group_links(page: str) -> list[str]:
     return [html.unescape(link) for link in re.findall(r'href="(/console/groups/[^"]*)"', page)]
 
 
+@pytest.mark.full
 def test_every_text_of_the_library_is_translated_with_its_placeholders() -> None:
     catalog = messages.updated("ko")
     progresses = [Progress(status, 5, cause=cause) for status in Status for cause in (None, *Cause)]
@@ -145,6 +146,7 @@ def test_cluster_with_zookeeper_has_no_missing_controller(guest: Visitor, show: 
     assert "ZooKeeper" in source(guest, "/console/quorum")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", AWKWARD_IDS)
 def test_every_link_to_a_group_opens_it(guest: Visitor, show: Show, name: str) -> None:
     show(group(name))

@@ -118,6 +118,7 @@ def test_chart_of_a_day_keeps_a_short_peak(record, peak_second):
     assert [point.lag for point in series(snapshot, store.DAY_SECONDS).points if point.lag != 0] == [500]
 
 
+@pytest.mark.full
 def test_history_of_a_large_group_is_bounded_in_bytes(record, valkey):
     offsets = random.Random(1).sample(range(10**9), recorder.POSITIONS_MAX)
     large = cluster(*((offset // 3, offset) for offset in offsets))

@@ -490,7 +490,7 @@ def test_decisions_do_not_apply_to_later_dead_letters_at_their_offsets(log: Any,
     expect_open(urls[1], urls[3])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("at_ms", [4_000_000_000_000, 2**62])
 def test_dead_letter_from_a_clock_that_is_ahead_can_be_dropped(log: Any, join: Callable[..., Visitor], at_ms: int) -> None:
     staff, topic = join("cheolsu", is_staff=True), f"ahead{at_ms}.read-view.dlt"
@@ -547,7 +547,7 @@ def test_only_staff_can_replay_or_drop_dead_letters(
 # Access.
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("path", ["", "/topics", "/topics/article-topic/0", "/groups", "/quorum", "/outbox", "/dead-letters"])
 def test_only_staff_can_read_a_console_that_is_not_public(
     path: str, log: Any, settings: Any, guest: Visitor, join: Callable[..., Visitor]

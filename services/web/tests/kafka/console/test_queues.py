@@ -35,7 +35,7 @@ def mail(broker: str) -> None:
             Sender(Producer(cluster)).send("mail", task, headers, 0)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_each_queue_has_its_counts_and_no_argument_is_shown(
     mail: None, log: Any, guest: Visitor, join: Callable[..., Any]
 ) -> None:

@@ -77,6 +77,7 @@ def test_search_filters_by_key_type_text_and_time(staff: Visitor) -> None:
         assert staff.get(f"{SEARCH}?{query}").status == 400, query
 
 
+@pytest.mark.full
 def test_search_misses_and_repeats_nothing_whichever_bound_ends_a_step(staff: Visitor) -> None:
     for module, name, bound, order in (
         (searching, "RECORDS_MAX", 17, list),
@@ -170,6 +171,7 @@ def test_arguments_of_tasks_are_withheld_from_staff_too(staff: Visitor, log: Any
     assert "offset 0" not in staff.get(f"/console/topics/{topic}/search?text=reset").text
 
 
+@pytest.mark.full
 def test_the_trace_follows_a_dead_letter(staff: Visitor, log: Any, services: BoardServices) -> None:
     article = services.article(at=datetime.now(UTC))
     offset = log.write("article-topic", History(article["id"]).create())

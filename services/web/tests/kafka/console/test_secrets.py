@@ -220,7 +220,7 @@ def found_by(visitor: Any, query: str) -> list[str]:
     return re.findall(r'<a href="(/console/topics/article-topic/0/\d+)"', page.html)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_search_and_download_reveal_nothing_that_is_withheld(
     story: Callable[[], Story], log: Any, guest: Any, join: Callable[..., Any], services: BoardServices
 ) -> None:

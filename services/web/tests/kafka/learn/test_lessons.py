@@ -310,7 +310,7 @@ def test_every_member_on_the_local_machine_may_start_drills(join: Any, control: 
     assert control.orders == [{"name": "leader-dies", "replicas": 3, "by": "jun_h"}]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("request_meta", "proxies"),
     [

@@ -140,6 +140,7 @@ def test_guests_answers_fill_only_the_gaps_of_the_account(minji: Visitor, contro
     assert_whole_result(guest)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("way_out", ["log-out", "account is inactive"])
 def test_next_user_of_the_browser_sees_no_progress_and_keeps_their_own(
     minji: Visitor, join: Join, control: ControlPort, way_out: str

@@ -32,7 +32,7 @@ def has_token(page: Page) -> bool:
     return "csrfmiddlewaretoken" in page.html or settings.CSRF_COOKIE_NAME in page.response.cookies
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("is_logged_in", [True, False])
 def test_response_to_a_cross_site_form_has_neither_a_token_nor_its_text(
     join: Callable[..., Visitor], guest: Visitor, services: BoardServices, is_logged_in: bool
