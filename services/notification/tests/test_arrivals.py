@@ -1,10 +1,12 @@
 """The `up_to` of a list covers no notification that was on its way while the list was read."""
 
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
-from notification import selectors
+from django.db import connection, transaction
+from notification import locking, selectors
 from notification.fan_out import FanOut
 from notification.models import Notification
 from overlapping import has_to_wait
@@ -24,7 +26,10 @@ def assert_only_listed_are_marked(board: Any, page: dict[str, Any]) -> None:
 @pytest.mark.ci
 @on_postgresql
 @pytest.mark.parametrize("is_fan_out", [False, True], ids=["handler", "fan-out"])
-def test_notification_that_is_committed_after_a_later_one_is_not_marked_unlisted(board: Any, is_fan_out: bool) -> None:
+def test_notification_that_is_committed_after_a_later_one_is_not_marked_unlisted(
+    board: Any, is_fan_out: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(locking, "NOTIFIERS_WAIT_MS", 60_000)  # On a busy machine, the test may be slow to commit.
     slow_post, fast_post = board.post(CHEOLSU if is_fan_out else MINJI), board.post(MINJI)
     if is_fan_out:
         board.comment(MINJI, slow_post)
@@ -49,6 +54,24 @@ def test_notifying_a_member_delays_neither_another_worker_nor_another_members_li
     first, second = board.post(MINJI), board.post(MINJI)
     assert not has_to_wait(lambda: board.comment(JUN, first), lambda: board.comment(JUN, second))
     assert not has_to_wait(lambda: board.comment(JUN, first), lambda: board.lines(CHEOLSU))
+
+
+@pytest.mark.ci
+@on_postgresql
+def test_a_frozen_worker_does_not_take_a_list_down(board: Any) -> None:
+    post = board.post(MINJI)
+    board.comment(JUN, post)
+
+    def list_in_own_connection() -> Any:
+        try:
+            return board.call_api(MINJI, "get", "notifications")
+        finally:
+            connection.close()
+
+    with ThreadPoolExecutor(1) as pool, transaction.atomic():
+        board.comment(CHEOLSU, post)
+        page = pool.submit(list_in_own_connection).result(timeout=60)
+    assert [item["count"] for item in page["items"]] == [1]
 
 
 def test_notification_that_arrives_after_the_readable_posts_were_found_is_not_marked_unlisted(

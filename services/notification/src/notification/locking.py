@@ -5,7 +5,7 @@ account may concern any article, so its event waits for all other transactions. 
 handler runs, and in a fixed order, so workers cannot deadlock. The fan-out locks the articles of its broadcasts in the same way.
 
 Transactions commit in another order than that of the ids they draw. So one that notifies a member also takes a shared lock, for
-which that member's list waits. Shared locks do not conflict, so these need no order.
+which that member's list waits. These need no order: only a waiting list can block one, and its wait is short.
 """
 
 from collections.abc import Iterable, Sequence
@@ -19,6 +19,8 @@ from notification.models import ARTICLE, COMMENT, key_of
 MEMBERS = "members"  # The name of the global lock. Account events take it exclusively, and all others take it shared.
 # Recipients share this many locks, because PostgreSQL's lock table is small. It is prime, because many snowflake ids end alike.
 RECIPIENT_LOCKS = 251
+# A frozen worker must not take the lists down. Only what it commits between a list and its mark can then be marked unlisted.
+NOTIFIERS_WAIT_MS = 500
 
 
 def lock_everything() -> None:
@@ -37,7 +39,7 @@ def lock_recipients(member_ids: Iterable[int]) -> None:
 
 def wait_for_notifiers(member_id: int) -> None:
     """Wait for the open transactions that notify this member. Call it outside a transaction, so that the lock ends at once."""
-    advisory_locks.lock([_recipient_lock_name(member_id)])
+    advisory_locks.wait_for_holders(_recipient_lock_name(member_id), NOTIFIERS_WAIT_MS)
 
 
 def _recipient_lock_name(member_id: int) -> str:
