@@ -58,7 +58,8 @@ def _refusal(context: DecisionContext, topic: TopicImage | None, partition: Part
         return ErrorCode.UNKNOWN_TOPIC_ID
     if partition is None:
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    if partition.leader == NO_LEADER and broker_id in on_new_disks(context, partition):
+    is_awaited = partition.leader == NO_LEADER and context.sessions.may_report(broker_id)  # Apache Kafka's brokers are not.
+    if is_awaited and broker_id in on_new_disks(context, partition):
         # The old directory is the only stored sign that the log was lost, which the election needs. The broker asks again.
         return ErrorCode.LEADER_NOT_AVAILABLE
     return ErrorCode.NONE if broker_id in partition.replicas else ErrorCode.NOT_LEADER_OR_FOLLOWER

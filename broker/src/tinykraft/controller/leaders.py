@@ -177,8 +177,8 @@ def overdue_warnings(context: DecisionContext) -> list[str]:
             overdue.append(f"{topic.name}-{index} ({recovery.describe(context, topic, index)})")
     line = (
         f"no leader is elected for {_listed(overdue)}: the last leader has a new disk, and an absent replica may have the only "
-        "copy of acknowledged records. Start the absent brokers, or give those records up with "
-        "`tinykraft leader-election --election-type unclean --topic TOPIC --partition NUMBER`"
+        "copy of acknowledged records. Start or repair the brokers that have not reported, or give those records up with "
+        "`tinykraft leader-election --election-type unclean` and `--topic TOPIC --partition NUMBER` or `--all-topic-partitions`"
     )
     return [line] if overdue else []
 
