@@ -53,6 +53,6 @@ def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offs
                         return None
                     return TimestampOffset(record_timestamp, offset, header.partition_leader_epoch)
         if header.base_offset in offsets and header.last_offset in offsets:
-            # The client overstated the max timestamp (docs/adr/0137). A consumer that starts here misses nothing.
+            # The client overstated the max timestamp (docs/broker.md). A consumer that starts here misses nothing.
             return TimestampOffset(header.max_timestamp, header.last_offset, header.partition_leader_epoch)
     return None

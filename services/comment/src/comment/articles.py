@@ -4,7 +4,7 @@ Comments of deleted, hidden (by staff) and private (board closed to the caller) 
 locked article. The article service is asked on every request, so a change applies at once. The read-view service, which keeps
 copies of articles, says whether an unknown article was deleted or never existed, and stands in while the article service is
 down. When neither knows the article, its comments can be written unless this process has cached it as closed, but a board serves
-none. A reader whose `scope` (the boards that they may read) lacks any board gets no such fallback (ADR 0099).
+none. A reader whose `scope` (the boards that they may read) lacks any board gets no such fallback.
 """
 
 import logging

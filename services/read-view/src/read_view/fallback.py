@@ -139,7 +139,8 @@ class PartialList:
         """Build the page, newest first, and its total from the article service alone. Raises Unavailable if that is down."""
         total = owning_services().count(authorization=self.page.authorization, **self.filters)
         body, unlisted_count = self._from_owner(NEW)
-        # That service knows nothing of comments, so it also counts the emptied articles that have none left.
+        # That service knows nothing of comments, so it also counts the emptied articles that have none left. Only those
+        # of this page can be subtracted, which is why the API calls such a total an estimate.
         return Result(body | {"total": total - unlisted_count}, provenance_of(OWNER, self.read))
 
     def _needs_owner(self, sort: str) -> bool:

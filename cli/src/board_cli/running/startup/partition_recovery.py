@@ -1,4 +1,4 @@
-"""Reconstructs a lost partition history from where the keys are in the event topics (ADR 0094).
+"""Reconstructs a lost partition history from where the keys are in the event topics (docs/board-brokers.md).
 
 A record's key is a snowflake id, which contains its creation time. Its partition is its hash modulo the number of partitions that
 applied at that time. The history is the list of these numbers, each with its start time (`Period`), and they only grow. Of all

@@ -1,4 +1,4 @@
-"""Decides how much of a disk the nightly backups may take, and which older archives a new one replaces (ADR 0142)."""
+"""Decides how much of a disk the nightly backups may take, and which older archives a new one replaces (docs/backups.md)."""
 
 import shutil
 from datetime import UTC, datetime

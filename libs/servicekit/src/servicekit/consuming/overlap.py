@@ -6,7 +6,7 @@ with the position. This takes no request of its own. A log can only go back whil
 resumes in this way after each connection error, too.
 
 Leader epochs (KIP-320) alone would not do, because a single broker or a restored copy can write in the same epoch again. Where
-they do tell, librdkafka seeks back by itself, and the consumer resumes when it sees the offsets jump back (ADR 0022).
+they do tell, librdkafka seeks back by itself, and the consumer resumes when it sees the offsets jump back.
 """
 
 import logging
