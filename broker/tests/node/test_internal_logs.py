@@ -16,6 +16,7 @@ from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.node.broker import Broker
 from tinykraft.node.internal_logs import MARKER_FLUSH_MS
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tinykraft_wire.protocol.messages.group_records import OffsetCommitValue
 
 from .conftest import Machine, Three
@@ -78,9 +79,16 @@ def transaction(broker: Broker, number: int) -> None:
     end(broker, 7, committed=number % 2 == 0)
 
 
+def ensure_topics(broker: Broker) -> None:
+    """Create the offsets' topic, and `t`, because a coordinator removes the offsets of a topic that does not exist."""
+    broker.services.groups.ensure_topic()
+    topic = CreatableTopic(name="t", num_partitions=3, replication_factor=1)
+    broker.channel.submit(CreateTopicsRequest(topics=[topic]), 7, lambda response: None)
+
+
 def started(machine: Machine, **settings: str) -> Broker:
     broker = machine.start(**SETTINGS | settings)
-    broker.services.groups.ensure_topic()
+    ensure_topics(broker)
     machine.run()
     return broker
 
@@ -185,7 +193,7 @@ def test_a_marker_is_fsynced_within_seconds(machine: Machine) -> None:
 @pytest.mark.full
 def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> None:
     three = Three(offsets_topic_replication_factor="3", **SETTINGS)
-    three.nodes[1].services.groups.ensure_topic()
+    ensure_topics(three.nodes[1])
 
     def coordinating() -> list[int]:
         return [number for number, node in three.nodes.items() if node.services.groups.runtime.machines]
@@ -224,7 +232,7 @@ def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> 
 def coordinated_by_three(**settings: str) -> tuple[Three, Broker, int]:
     """The cluster, its coordinator, and the replica that is elected after it."""
     three = Three(offsets_topic_replication_factor="3", log_cleaner_backoff_ms="100", **SETTINGS, **settings)
-    three.nodes[1].services.groups.ensure_topic()
+    ensure_topics(three.nodes[1])
     three.wait(lambda: any(node.services.groups.runtime.machines for node in three.nodes.values()))
     three.wait(lambda: is_open_everywhere(three))
     first, second, _ = three.nodes[1].metadata.image.topics[CONSUMER_OFFSETS].partitions[0].replicas
