@@ -7,6 +7,7 @@ import uuid
 
 import pytest
 from at_once import at_once
+from django.db import DatabaseError, connection
 from service_suite import Database
 from servicekit.ids import leases
 from servicekit.ids.models import WorkerLease
@@ -64,3 +65,21 @@ def test_concurrent_holders_never_get_the_same_number(expired: int, database: Da
     assert len(taken) == 8
     assert None not in taken
     assert len(set(taken)) == 8
+
+
+def test_a_lost_race_for_a_number_fails_no_statement(monkeypatch: pytest.MonkeyPatch) -> None:
+    """PostgreSQL logs each failed statement as an error."""
+    winner, failures = uuid.uuid4(), []
+    assert leases.take(winner, NOW_MS) == 0
+    monkeypatch.setattr(WorkerLease.objects, "values_list", lambda *_, **__: [])  # As if the winner had not committed yet.
+
+    def note_failure(execute, *arguments):
+        try:
+            return execute(*arguments)
+        except DatabaseError as error:
+            failures.append(error)
+            raise
+
+    with connection.execute_wrapper(note_failure):
+        assert leases.take(uuid.uuid4(), NOW_MS) == 1
+    assert (failures, WorkerLease.objects.get(number=0).holder) == ([], winner)

@@ -5,7 +5,7 @@ Invariant: a number has one holder at a time, and a new holder begins only after
 
 import uuid
 
-from django.db import IntegrityError, connection, transaction
+from django.db import connection, transaction
 
 from servicekit.ids.models import WorkerLease
 
@@ -24,14 +24,17 @@ def take(holder: uuid.UUID, now_ms: int) -> int | None:
             return free.number
     taken = set(WorkerLease.objects.values_list("number", flat=True))
     for number in range(NUMBERS):
-        if number not in taken:
-            try:
-                with transaction.atomic():
-                    WorkerLease.objects.create(number=number, holder=holder, expires_ms=now_ms + LEASE_MS)
-            except IntegrityError:
-                continue  # Another process was quicker.
+        if number not in taken and _create(number, holder, now_ms):
             return number
     return None
+
+
+def _create(number: int, holder: uuid.UUID, now_ms: int) -> bool:
+    """Create the lease, or return False if another process was quicker. PostgreSQL would log a failed INSERT as an error."""
+    lease = WorkerLease(number=number, holder=holder, expires_ms=now_ms + LEASE_MS)
+    with transaction.atomic():
+        WorkerLease.objects.bulk_create([lease], ignore_conflicts=True)
+        return WorkerLease.objects.filter(number=number, holder=holder).exists()
 
 
 def renew(number: int, holder: uuid.UUID, now_ms: int) -> bool:

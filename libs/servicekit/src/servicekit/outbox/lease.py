@@ -8,7 +8,7 @@ import logging
 import time
 import uuid
 
-from django.db import Error, IntegrityError, transaction
+from django.db import Error
 
 from servicekit.db import plain_sql
 from servicekit.db.sqlite_lock import write_lock
@@ -53,14 +53,12 @@ def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
     if plain_sql.execute(sql, holder.hex, now + LEASE_MS, NAME, holder.hex, now, now + AHEAD_MAX_MS, using=alias):
         return True
     # No row was updated: either another relay holds the lease, or the row has yet to be created.
-    if RelayLease.objects.using(alias).filter(name=NAME).exists():
+    leases = RelayLease.objects.using(alias)
+    if leases.filter(name=NAME).exists():
         return False
-    try:
-        with transaction.atomic(alias):
-            RelayLease.objects.using(alias).create(name=NAME, holder=holder, expires_ms=now + LEASE_MS)
-    except IntegrityError:
-        return False  # Another relay has created the row first.
-    return True
+    # Another relay may create the row first, and PostgreSQL would log a failed INSERT as an error.
+    leases.bulk_create([RelayLease(name=NAME, holder=holder, expires_ms=now + LEASE_MS)], ignore_conflicts=True)
+    return leases.filter(name=NAME, holder=holder).exists()
 
 
 def is_held() -> bool:
