@@ -67,6 +67,8 @@ def tier_of(item: pytest.Item) -> str:
     # From the module to the function, and last the mark of a parameter.
     marked = [mark.name for node in item.listchain() for mark in node.own_markers if mark.name in TIERS]
     tier = marked[-1] if marked else tier_of_suite(item.path, item.config)
+    if is_webs_on_postgresql(item):
+        return max(tier, FULL, key=TIERS.index)
     if tier == QUICK and needs_more_than_python(item):
         return TIERS[TIERS.index(QUICK) + 1]
     return tier
@@ -74,6 +76,12 @@ def tier_of(item: pytest.Item) -> str:
 
 def tier_of_suite(path: Path, config: pytest.Config) -> str:
     return next((suite.tier for suite in SUITES if path.is_relative_to(config.rootpath / suite.path)), QUICK)
+
+
+def is_webs_on_postgresql(item: pytest.Item) -> bool:
+    """Web has the most tests, and leaves nearly all SQL to the ORM. So they run on PostgreSQL only from the full tier on."""
+    is_on_postgresql = hasattr(item, "callspec") and item.callspec.params.get("database") == "postgresql"
+    return is_on_postgresql and item.path.is_relative_to(item.config.rootpath / "services/web")
 
 
 def needs_more_than_python(item: pytest.Item) -> bool:

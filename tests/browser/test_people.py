@@ -10,13 +10,14 @@ import re
 import pytest
 from browser.conftest import NewVisitor
 from playwright.sync_api import expect
-from repeats import soak_after
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 
 
-@pytest.mark.ci
-@pytest.mark.parametrize(("script", "width"), soak_after(2, [(True, 360), (False, 360), (True, 1280)]))
+@pytest.mark.parametrize(
+    ("script", "width"),
+    [pytest.param(True, 360, marks=pytest.mark.ci), (False, 360), pytest.param(True, 1280, marks=pytest.mark.soak)],
+)
 def test_post_is_written_answered_edited_and_deleted(visitor: NewVisitor, script: bool, width: int) -> None:
     writer, reader = visitor(script=script, width=width), visitor(script=script, width=width)
     writer.sign_up()

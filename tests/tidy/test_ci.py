@@ -38,6 +38,16 @@ def test_ci_tier_has_a_real_run_of_each_kind():
     assert [kind for kind, test in REAL_RUNS.items() if test not in collected] == []
 
 
+@pytest.mark.full
+def test_webs_tests_run_on_postgresql_from_the_full_tier_on():
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "services/web/tests/accounts"]
+    ci, full = (
+        subprocess.check_output([*command, f"--tier={tier}"], cwd=ROOT, text=True, timeout=TIMEOUT_SECONDS)
+        for tier in ("ci", "full")
+    )
+    assert ("sqlite]" in ci, "postgresql]" in ci, "postgresql]" in full) == (True, False, True)
+
+
 def write_script(path, body):
     path.parent.mkdir(exist_ok=True)
     path.write_text(f"#!/bin/sh\n{body}\n")

@@ -51,6 +51,7 @@ def parcels(directory: Path) -> list[str]:
         return sorted(item for (item,) in connection.execute("SELECT item FROM orders_parcel"))
 
 
+@pytest.mark.full
 def test_the_examples_work_and_a_worker_of_version_2_handles_version_1(tmp_path: Path) -> None:
     options = {"cwd": tmp_path, "env": os.environ | {"DJANGO_SETTINGS_MODULE": "settings", "PYTHONDONTWRITEBYTECODE": "1"}}
 
