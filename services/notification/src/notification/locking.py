@@ -11,8 +11,10 @@ which that member's list waits. These need no order: only a waiting list can blo
 from collections.abc import Iterable, Sequence
 
 from board_events import article, comment, user
+from django.db import OperationalError, connection, transaction
 from servicekit.db import advisory_locks
 from servicekit.envelope import Envelope
+from servicekit.runtime.outages import sqlstate
 
 from notification.models import ARTICLE, COMMENT, key_of
 
@@ -21,6 +23,7 @@ MEMBERS = "members"  # The name of the global lock. Account events take it exclu
 RECIPIENT_LOCKS = 251
 # A frozen worker must not take the lists down. Only what it commits between a list and its mark can then be marked unlisted.
 NOTIFIERS_WAIT_MS = 500
+LOCK_NOT_AVAILABLE = "55P03"  # PostgreSQL's code for an expired lock_timeout.
 
 
 def lock_everything() -> None:
@@ -39,7 +42,15 @@ def lock_recipients(member_ids: Iterable[int]) -> None:
 
 def wait_for_notifiers(member_id: int) -> None:
     """Wait for the open transactions that notify this member. Call it outside a transaction, so that the lock ends at once."""
-    advisory_locks.wait_for_holders(_recipient_lock_name(member_id), NOTIFIERS_WAIT_MS)
+    if connection.vendor != "postgresql":
+        return
+    try:
+        with transaction.atomic(), connection.cursor() as cursor:
+            cursor.execute("SELECT set_config('lock_timeout', %s, true)", [f"{NOTIFIERS_WAIT_MS}ms"])
+            advisory_locks.lock([_recipient_lock_name(member_id)])
+    except OperationalError as error:
+        if sqlstate(error) != LOCK_NOT_AVAILABLE:
+            raise
 
 
 def _recipient_lock_name(member_id: int) -> str:

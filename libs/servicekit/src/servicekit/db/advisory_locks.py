@@ -3,11 +3,7 @@
 import hashlib
 from collections.abc import Iterable
 
-from django.db import DEFAULT_DB_ALIAS, OperationalError, connections, transaction
-
-from servicekit.runtime.outages import sqlstate
-
-LOCK_NOT_AVAILABLE = "55P03"  # PostgreSQL's code for an expired lock_timeout.
+from django.db import DEFAULT_DB_ALIAS, connections
 
 
 def lock(names: Iterable[str], *, shared: bool = False, using: str = DEFAULT_DB_ALIAS) -> None:
@@ -19,17 +15,3 @@ def lock(names: Iterable[str], *, shared: bool = False, using: str = DEFAULT_DB_
     function = "pg_advisory_xact_lock_shared" if shared else "pg_advisory_xact_lock"
     with connection.cursor() as cursor:
         cursor.execute(f"SELECT {function}(key) FROM unnest(%s::bigint[]) AS key", [keys])  # noqa: S608 - fixed names
-
-
-def wait_for_holders(name: str, timeout_ms: int) -> None:
-    """Wait until the present holders of a lock have ended, but no longer than the timeout. Call it outside a transaction."""
-    connection = connections[DEFAULT_DB_ALIAS]
-    if connection.vendor != "postgresql":
-        return
-    try:
-        with transaction.atomic(), connection.cursor() as cursor:
-            cursor.execute("SELECT set_config('lock_timeout', %s, true)", [f"{timeout_ms}ms"])
-            lock([name])
-    except OperationalError as error:
-        if sqlstate(error) != LOCK_NOT_AVAILABLE:
-            raise
