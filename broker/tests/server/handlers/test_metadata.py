@@ -178,6 +178,17 @@ def test_replicas_of_a_fenced_broker_are_offline(node: Node) -> None:
     assert offline() == [[], []]
 
 
+def test_fenced_broker_lists_itself_if_no_other_is_alive(node: Node) -> None:
+    """librdkafka never connects again after a response that has topics but no brokers."""
+    node.topic("t")
+    image = node.services.metadata.image
+    assert heartbeat(node, 1, image.brokers[1].epoch, want_fence=True).is_fenced
+    node.until(lambda: node.services.metadata.image.brokers[1].fenced)
+    response = node.ask(asked("t"))
+    assert [broker.node_id for broker in response.brokers] == [1]
+    assert response.controller_id == -1
+
+
 def test_producers_of_transactions_see_a_fenced_broker_for_one_more_session() -> None:
     """librdkafka's transactional producer hangs if a dead coordinator vanishes from the metadata too soon (docs/adr/0010).
 
