@@ -71,6 +71,7 @@ class ProduceProxy:
         self._sockets: set[socket.socket] = set()
         self._threads: list[threading.Thread] = []
         self._is_closed = False
+        self.hides_brokers = False
         addresses = (address.rpartition(":") for address in bootstrap_servers.split(","))
         self.bootstrap_servers = ",".join(f"{HOST}:{self.port_for(host, int(port))}" for host, _, port in addresses)
 
@@ -109,6 +110,10 @@ class ProduceProxy:
     def drop(self, topic: str, partition: int | None = None, *, when: Literal["before", "after"], times: int = 1) -> Fault:
         """Close the connection of the next request, before forwarding it or after the broker has responded."""
         return self._add(Fault({"before": DROP_BEFORE, "after": DROP_AFTER}[when], topic, partition, times))
+
+    def hide_brokers_once(self) -> None:
+        """Remove all brokers from the next Metadata response that has topics, as if the last broker were shutting down."""
+        self.hides_brokers = True
 
     def clear(self) -> None:
         """Remove the faults that have not hit yet."""
@@ -208,6 +213,8 @@ class _Connection:
     def _replace_addresses(self, response: Any) -> None:
         if isinstance(response, MetadataResponse):
             self._proxy.learn_topics(response)
+            if self._proxy.hides_brokers and response.topics:
+                response.brokers, self._proxy.hides_brokers = [], False
             nodes = response.brokers
         elif isinstance(response, FindCoordinatorResponse):
             nodes = [response, *response.coordinators]

@@ -1,5 +1,6 @@
 """A consumer's membership in its group: the client's settings, the group protocol, and the topics to which it subscribes."""
 
+import logging
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -12,10 +13,12 @@ from tinykraft_wire.client.closing import close_consumer
 from servicekit.config import debug_mode, kafka_config
 from servicekit.config.project import fetch_wait_ms, kafka_options
 from servicekit.consuming.assignment import Assignment
+from servicekit.consuming.broker_list import BrokerList
 from servicekit.consuming.group_protocol import GroupProtocol
 from servicekit.consuming.missing_topics import MissingTopics, without_unmatched_patterns
 from servicekit.consuming.topics import Topics
 
+log = logging.getLogger(__name__)
 DEBUG_POLL_INTERVAL_MS = 3_600_000
 
 
@@ -40,12 +43,14 @@ class Membership:
         self._protocol = GroupProtocol(group)
         self._missing = None if needs_all_topics else MissingTopics(Topics(bootstrap_servers, group), self._topics)
         self._subscribed = self._topics
+        self._brokers = BrokerList({})
 
     @contextmanager
     def join(self, stop: threading.Event, client_id: str, callbacks: Mapping[str, Any]) -> Iterator[Consumer]:
         """Yield a new client that has subscribed to the topics. It leaves the group when the block ends."""
         settings = self._client_settings(client_id, callbacks)
-        consumer = Consumer(failover.with_failover(settings))
+        self._brokers = BrokerList(settings)
+        consumer = Consumer(failover.with_failover(settings | self._brokers.settings()))
         self._assignment.reset()
         try:
             if self._missing is not None:
@@ -94,7 +99,10 @@ class Membership:
         self._assignment.on_lost(consumer, partitions)
 
     def should_rejoin(self) -> bool:
-        """Return whether a new client should join, because the cluster now offers a better group protocol."""
+        """Return whether a new client should join, because this one has no brokers, or the cluster offers a better protocol."""
+        if self._brokers.is_empty:
+            log.warning("joining again with a new client, because this one has forgotten all brokers")
+            return True
         return self._protocol.is_outdated()
 
     def is_joining(self) -> bool:
