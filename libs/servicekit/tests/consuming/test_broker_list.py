@@ -21,23 +21,23 @@ NO_REBOOTSTRAP = {"metadata.recovery.strategy": "none"}
 
 # Under KIP-848 the new client waits 45 seconds for the session of the old one.
 @pytest.mark.parametrize("protocol", ["classic", pytest.param("consumer", marks=pytest.mark.soak)])
-def test_consumer_continues_after_a_response_without_brokers(
-    kafka, topic, name, diary, running, monkeypatch, caplog, *, protocol
-):
+def test_consumer_continues_after_it_got_no_brokers(kafka, topic, name, diary, running, monkeypatch, caplog, *, protocol):
     monkeypatch.setattr(broker_list, "STATISTICS_INTERVAL_MS", 100)
     statistics = []
     settings = {"group.protocol": protocol, "topic.metadata.refresh.interval.ms": 100, "stats_cb": statistics.append}
     settings |= NO_REBOOTSTRAP
     before, after = posts(1), posts(1)
     kafka.send(topic, *before)
-    with ProduceProxy(kafka.bootstrap_servers) as proxy:
-        with running(GroupConsumer(proxy.bootstrap_servers, name, [topic], diary, settings)):
-            wait_until(lambda: diary.has_all(before), "the first events")
-            proxy.hide_brokers_once()
-            wait_until(lambda: not proxy.hides_brokers, "the response without brokers")
-            wait_until(lambda: "forgotten all brokers" in caplog.text, "the new client")
-            kafka.send(topic, *after)
-            wait_until(lambda: diary.has_all(before + after), "the later events", 60)
+    with (
+        ProduceProxy(kafka.bootstrap_servers) as proxy,
+        running(GroupConsumer(proxy.bootstrap_servers, name, [topic], diary, settings)),
+    ):
+        wait_until(lambda: diary.has_all(before), "the first events")
+        proxy.hide_brokers_once()
+        wait_until(lambda: not proxy.hides_brokers, "the response without brokers")
+        wait_until(lambda: "forgotten all brokers" in caplog.text, "the new client")
+        kafka.send(topic, *after)
+        wait_until(lambda: diary.has_all(before + after), "the later events", 60)
     assert statistics, "the project's own callback is still called"
 
 
@@ -50,11 +50,13 @@ def test_committed_offsets_are_read_again_after_a_response_without_brokers(kafka
     kafka.send(topic, *posts(1))
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
         wait_until(lambda: kafka.committed(name) == kafka.ends(topic), "the commit")
-    with ProduceProxy(kafka.bootstrap_servers) as proxy:
-        with closing(CommittedOffsets(name, {"bootstrap.servers": proxy.bootstrap_servers, **NO_REBOOTSTRAP})) as offsets:
-            expected = offsets.read([topic], 10.0)
-            assert expected
-            proxy.hide_brokers_once()
-            with pytest.raises(KafkaException):
-                offsets.read([topic], 1.0)
-            wait_until(can_read, "the offsets")
+    with (
+        ProduceProxy(kafka.bootstrap_servers) as proxy,
+        closing(CommittedOffsets(name, {"bootstrap.servers": proxy.bootstrap_servers, **NO_REBOOTSTRAP})) as offsets,
+    ):
+        expected = offsets.read([topic], 10.0)
+        assert expected
+        proxy.hide_brokers_once()
+        with pytest.raises(KafkaException):
+            offsets.read([topic], 1.0)
+        wait_until(can_read, "the offsets")

@@ -90,7 +90,7 @@ def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerSe
     # Transactional producers also get recently fenced brokers (see `producing.lately_fenced`). A producer is recognized by
     # naming its topics and allowing their creation.
     may_use_transactions = request.topics and request.allow_auto_topic_creation and topic_names.TRANSACTION_STATE in image.topics
-    # A response with topics but no brokers can disconnect librdkafka for good (its issue 5301), so this broker is the last resort.
+    # A response with topics but no brokers can disconnect librdkafka for good (its issue 5301), so this broker stays listed.
     are_all_fenced = all(registered.fenced for registered in image.brokers.values())
     brokers = []
     for _, registered in sorted(image.brokers.items()):

@@ -1,7 +1,7 @@
 """Notices that a librdkafka client has forgotten all brokers, after which it never connects again and reports no error.
 
-While the last broker of Apache Kafka shuts down, its Metadata responses can list topics but no broker. librdkafka then drops every
-broker, and does not always return to the bootstrap servers (its issue 5301). Only the client's statistics show that state.
+While the last broker of Apache Kafka shuts down, its Metadata responses can list topics but no broker. librdkafka then drops
+every broker, and does not always return to the bootstrap servers (its issue 5301). Only the client's statistics show that state.
 """
 
 import json
