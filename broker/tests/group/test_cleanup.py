@@ -31,7 +31,7 @@ from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequestGroup
+from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
 
 from ..coordinator.memory_log import MemoryLog
 
@@ -94,9 +94,9 @@ class World:
         del self.topics["t"]
         self.manager.forget_topic("t")
 
-    def commit(self, group, index, offset, topic="t", producer=NO_PRODUCER):
+    def commit(self, group, index, offset, topic="t", producer=NO_PRODUCER, topic_id=None):
         partitions = [OffsetCommitRequestPartition(partition_index=index, committed_offset=offset)]
-        topics = [OffsetCommitRequestTopic(name=topic, topic_id=self.topics[topic], partitions=partitions)]
+        topics = [OffsetCommitRequestTopic(name=topic, topic_id=topic_id or self.topics[topic], partitions=partitions)]
         responses = []
         self.manager.offset_commit(OffsetCommitRequest(group_id=group, topics=topics), 9, responses.append, producer)
         return ErrorCode(responses[0].topics[0].partitions[0].error_code)
@@ -115,6 +115,14 @@ class World:
             for topic in self.manager.offset_fetch(OffsetFetchRequestGroup(group_id=group, topics=None)).topics
             for partition in topic.partitions
         }
+
+    def fetched_by_name(self, index):
+        """Return the offset of "g0" in a partition of "t" as before OffsetFetch 10, with and without `require_stable`."""
+        request = OffsetFetchRequestGroup(group_id="g0", topics=[OffsetFetchRequestTopics(name="t", partition_indexes=[index])])
+        responses = []
+        self.manager.offset_fetch_stable(request, responses.append)
+        responses.append(self.manager.offset_fetch(request))
+        return [response.topics[0].partitions[0].committed_offset for response in responses]
 
     def stored(self):
         """Return the offsets in the log, including hidden ones.
@@ -207,6 +215,32 @@ def test_the_next_coordinator_removes_a_deleted_topics_offsets_that_have_no_topi
     world.elect()
     world.topics["t"] = NEW
     assert world.fetched() == world.stored() == {("g0", "kept", 0): 5}
+
+
+def test_a_transaction_that_outlasts_a_failover_gives_the_new_topic_no_old_offset():
+    world = World()
+    world.commit("g0", OFFSETS, 3, producer=Producer(1, 0))
+    world.manager.on_resigned(0)
+    world.topics["t"] = NEW
+    world.elect()
+    world.end_transaction(1, committed=True)
+    assert world.fetched_by_name(OFFSETS) == [-1, -1]
+    assert world.fetched() == {}
+
+
+def test_a_commit_that_is_written_after_its_topics_deletion_gives_the_new_topic_no_offset():
+    """A TxnOffsetCommit looks up its topic, and then waits for the transaction coordinator before it is written."""
+    world = World()
+    world.delete_topic()
+    world.run()
+    world.commit("g0", 0, 3, producer=Producer(1, 0), topic_id=OLD)
+    world.end_transaction(1, committed=True)
+    assert world.fetched_by_name(0) == [-1, -1]
+    world.topics["t"] = NEW
+    assert world.fetched_by_name(0) == [-1, -1]
+    assert world.fetched() == {}
+    world.commit("g0", 0, 7)
+    assert world.fetched_by_name(0) == [7, 7]
 
 
 def test_tombstones_that_the_log_refuses_are_written_later():

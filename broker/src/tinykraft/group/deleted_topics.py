@@ -13,6 +13,19 @@ from tinykraft_wire.protocol.types import UUID, ZERO_UUID
 
 from tinykraft.group.pending import TopicPartition
 from tinykraft.metadata.image import MetadataImage
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+
+
+def is_of_deleted_topic(name: str, value: OffsetCommitValue, image: MetadataImage) -> bool:
+    """Return whether the offset's topic id proves that its topic is gone. Metadata that is still empty proves nothing.
+
+    A transaction's offset can be written, or take effect, after the tombstones of its topic. It then stays until it is replaced,
+    expires or is found by a load, and only this check hides it.
+    """
+    if value.topic_id == ZERO_UUID or CONSUMER_OFFSETS not in image.topics:
+        return False
+    topic = image.topics.get(name)
+    return topic is None or topic.topic_id != value.topic_id
 
 
 @dataclass(slots=True, eq=False)

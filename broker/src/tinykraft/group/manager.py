@@ -88,7 +88,7 @@ class Coordinator:
         self._persister = persister  # Returns the client that stores share groups' states at the share coordinators.
         self.shard = Shard(journal)
         self.membership = Membership(self.shard, clock, randomness, config)
-        self.offsets = Offsets(self.shard, self.membership, clock, config)
+        self.offsets = Offsets(self.shard, self.membership, clock, config, image)
         self.node = Surroundings(
             clock, slices or Slices(clock), randomness, config, image, Counter() if rebalances is None else rebalances
         )
