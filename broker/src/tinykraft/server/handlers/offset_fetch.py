@@ -59,6 +59,10 @@ def _fetch(
     if not broker.authorizer.allows(context, DESCRIBE_GROUP, group.group_id):
         done(OffsetFetchResponseGroup(group_id=group.group_id, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED))
         return
+    if broker.is_cut_off():
+        # A successor may have accepted commits. An old offset would repeat a transaction, and a missing one would skip records.
+        done(OffsetFetchResponseGroup(group_id=group.group_id, error_code=ErrorCode.NOT_COORDINATOR))
+        return
     image, by_id = broker.metadata.image, context.api_version >= TOPIC_IDS_SINCE
     refused = _take_refused(group, context, broker)
 
