@@ -12,6 +12,7 @@ import random
 from typing import Any
 
 import pytest
+from tinykraft.coordinator.journal import NO_PRODUCER, Producer
 from tinykraft_wire.client.consumer_protocol import decode_assignment, decode_subscription, encode_assignment, encode_subscription
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
@@ -503,6 +504,19 @@ def test_a_static_member_that_upgrades_a_settled_group_changes_no_epoch() -> Non
     sole_classic_member(scene, "i")
     joined = scene.join("a", instance_id="i")
     assert (joined.member_epoch, partitions(joined), timers(scene)) == (1, ALL, 1)
+
+
+def test_a_static_member_cannot_commit_after_one_of_the_other_protocol_has_replaced_it() -> None:
+    scene = new_scene()
+    classic = sole_classic_member(scene, "i")
+    epoch = scene.join("a", instance_id="i").member_epoch
+    assert classic.heartbeat() == "FENCED_INSTANCE_ID"
+    for producer in (NO_PRODUCER, Producer(1, 0)):
+        assert scene.commit(classic.member_id, classic.generation, 0, producer=producer) == "UNKNOWN_MEMBER_ID"
+    assert Classic(scene, "i").rejoin() == ALL
+    assert error(scene.beat("a", epoch, instance_id="i")) == "GROUP_ID_NOT_FOUND"
+    for producer in (NO_PRODUCER, Producer(1, 0)):
+        assert scene.commit("a", epoch, 0, producer=producer) == "UNKNOWN_MEMBER_ID"
 
 
 def test_an_empty_consumer_group_stays_if_it_cannot_be_replaced() -> None:

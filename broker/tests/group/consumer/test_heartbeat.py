@@ -14,6 +14,7 @@ from typing import Any
 from uuid import UUID
 
 import pytest
+from tinykraft.coordinator.journal import Producer
 from tinykraft.group.consumer.heartbeat import WAITING_INTERVAL_MS
 from tinykraft.group.modern.membership import REMOVAL_RETRY_MS, STEPS_AT_ONCE
 from tinykraft.metadata.image import GROUP_RESOURCE
@@ -68,6 +69,17 @@ def test_previous_epoch_is_accepted_only_with_the_assigned_partitions(scene: Sce
         assert error(scene.beat("a", epoch, owned)) == "FENCED_MEMBER_EPOCH"
     assert scene.beat("c", 3).error_message == "Member c is not a member of group g."
     assert partitions(scene.join("a")) == kept
+
+
+def test_a_member_cannot_commit_a_partition_that_its_delayed_heartbeat_has_released(scene: Scene) -> None:
+    scene.join("a")
+    scene.join("b")
+    # This heartbeat was sent before "a" had adopted its assignment, and "a" never sees the response.
+    scene.beat("a", 2, set())
+    taken = min(partitions(scene.beat("b", 3)))
+    assert scene.commit("a", 2, taken) == "STALE_MEMBER_EPOCH"
+    assert scene.commit("a", 2, taken, producer=Producer(1, 0)) == "ILLEGAL_GENERATION"
+    assert error(scene.beat("a", 2)) == error(scene.beat("a", 2, ALL)) == "FENCED_MEMBER_EPOCH"
 
 
 def test_a_member_without_an_id_gets_one(scene: Scene) -> None:
