@@ -56,6 +56,26 @@ def test_retried_init_raises_the_epoch_only_once() -> None:
     assert errors(stage.init(Producer(7, 6))) == [FENCED]
 
 
+@pytest.mark.parametrize("level", [1, 2])
+@pytest.mark.parametrize(("epoch", "successor"), [(5, (7, 6)), (32766, (100, 0))])
+def test_each_new_coordinator_recognises_a_retried_init(epoch: int, successor: tuple[int, int], level: int) -> None:
+    stage = at(State.COMPLETE_ABORT, epoch, level)
+    for _ in range(3):
+        assert stage.init(Producer(7, epoch)) == assigned(*successor)
+        stage.elect()
+    stage.init()
+    stage.elect()
+    assert errors(stage.init(Producer(7, epoch)) + stage.init(Producer(*successor))) == [FENCED] * 2
+
+
+def test_a_new_coordinator_recognises_the_retry_of_an_init_that_aborted_its_own_transaction() -> None:
+    stage = at(State.ONGOING)
+    assert errors(stage.init(Producer(7, 5))) == [CONCURRENT]
+    stage.write_markers()
+    stage.elect()
+    assert stage.init(Producer(7, 5)) == assigned(7, 6)
+
+
 @pytest.mark.parametrize(("level", "marker_version"), [(0, 0), (1, 0), (2, 2)])
 def test_new_producer_aborts_the_open_transaction_in_an_epoch_of_its_own(level: int, marker_version: int) -> None:
     stage = at(State.ONGOING, level=level)

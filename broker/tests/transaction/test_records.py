@@ -30,6 +30,12 @@ def test_higher_levels_write_the_tagged_fields_of_version_2(level: int) -> None:
     assert records.encode_value(PREPARED, level) == bytes.fromhex(f"{FLEXIBLE} 03 {TAGS}")  # 03 is the number of tags.
 
 
+def test_the_last_epoch_is_stored_in_tag_4() -> None:
+    bumped, value = PREPARED._replace(last_epoch=32766), bytes.fromhex(f"{FLEXIBLE} 04 {TAGS} 04 02 7ffe")
+    assert (records.encode_value(bumped, 2), records.decode(KEY, value)) == (value, ("app", bumped))
+    assert records.encode_value(bumped, 0) == bytes.fromhex(PLAIN)
+
+
 def test_tags_of_later_releases_are_passed_over() -> None:
     # Five tags, of which 3 and 9 are unknown.
     assert records.decode(KEY, bytes.fromhex(f"{FLEXIBLE} 05 {TAGS} 03 02 0000  09 01 ff")) == ("app", PREPARED)

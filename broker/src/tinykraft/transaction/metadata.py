@@ -61,7 +61,7 @@ class TransactionMetadata(NamedTuple):
     client_version: int = VERSION_0  # The transaction protocol that the producer uses.
     previous_producer_id: int = NO_PRODUCER_ID  # The producer id before the last transition.
     next_producer_id: int = NO_PRODUCER_ID  # Replaces a producer id whose epochs are exhausted, when the transaction completes.
-    # The epoch before the last bump, by which a retried request is recognised (KIP-360). Only in memory, as in Kafka.
+    # The epoch before the last bump, by which a retried request is recognised (KIP-360).
     last_epoch: int = NO_PRODUCER_EPOCH
 
     @property
@@ -80,13 +80,15 @@ class TransactionMetadata(NamedTuple):
         return (self.state is State.EMPTY or self.state in COMPLETE) and self.updated_ms <= then_ms
 
     def initialised(self, producer_id: int, epoch: int, last_epoch: int, timeout_ms: int, now_ms: int) -> "TransactionMetadata":
+        # A retry keeps the replaced producer id, by which the next retry is recognised.
+        is_retry = (producer_id, epoch) == (self.producer_id, self.producer_epoch)
         return TransactionMetadata(
             producer_id,
             epoch,
             timeout_ms,
             updated_ms=now_ms,
             client_version=self.client_version,
-            previous_producer_id=self.producer_id,
+            previous_producer_id=self.previous_producer_id if is_retry else self.producer_id,
             last_epoch=last_epoch,
         )
 

@@ -19,7 +19,7 @@ def encode_key(transactional_id: str) -> bytes:
 
 
 def encode_value(metadata: TransactionMetadata, level: int) -> bytes:
-    """Encode a state. At `transaction.version` (`level`) 0, the value lacks the fields of protocol version 2."""
+    """Encode a state. At `transaction.version` (`level`) 0, the value lacks `last_epoch` and the fields of protocol version 2."""
     topics = [PartitionsSchema(topic=topic, partition_ids=indexes) for topic, indexes in by_topic(metadata.partitions).items()]
     value = TransactionLogValue(
         producer_id=metadata.producer_id,
@@ -34,6 +34,7 @@ def encode_value(metadata: TransactionMetadata, level: int) -> bytes:
         return PLAIN_VALUE + b"".join(codec.encode(value, 0))
     value.previous_producer_id = metadata.previous_producer_id
     value.next_producer_id = metadata.next_producer_id
+    value.last_producer_epoch = metadata.last_epoch
     value.client_transaction_version = metadata.client_version
     return FLEXIBLE_VALUE + b"".join(codec.encode(value, 1))
 
@@ -65,4 +66,5 @@ def decode(key: bytes, value: bytes) -> tuple[str, TransactionMetadata]:
         stored.client_transaction_version,
         stored.previous_producer_id,
         stored.next_producer_id,
+        stored.last_producer_epoch,
     )

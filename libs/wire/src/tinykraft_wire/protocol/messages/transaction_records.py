@@ -24,6 +24,7 @@ class TransactionLogValue(Record, key=0, versions="0-1", flexible="1+"):
     next_producer_id: int = int64("1+", default=-1, tag=1)
     producer_epoch: int = int16()
     next_producer_epoch: int = int16("1+", default=-1, tag=3)
+    last_producer_epoch: int = int16("1+", default=-1, tag=4)  # Kafka has it since KAFKA-20357; releases before that skip it.
     transaction_timeout_ms: int = int32()
     transaction_status: int = int8()
     transaction_partitions: list[PartitionsSchema] | None = array(PartitionsSchema, nullable="0+")
