@@ -213,7 +213,7 @@ class SharePartition:
     def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], now_ms: int) -> bool:
         """Apply a member's acknowledgements. Return True if the response must wait until the write `next_write` is stored.
 
-        It returns False if there are only renewals (not stored) or offsets before the window. The batches must be in order,
+        It returns False if there are only renewals inside the window, which are not stored. The batches must be in order,
         each with one type or one per offset. Raises KafkaError, with nothing changed, if any part is refused.
         """
         ranges = [offsets for batch in batches for offsets in self._ranges(batch)]
@@ -235,7 +235,11 @@ class SharePartition:
                 else:
                     span.outcome = self._outcome(span, kind)
                     span.write, self.has_changes = self.next_write, True
-        return any(kind != AcknowledgeType.RENEW for _, _, kind in ranges)
+        # Offsets before the window may be finished only in memory, as after a lock has expired on the last delivery. The next
+        # leader would deliver them again, so the response waits for a write, which always carries the start offset.
+        is_late = any(batch.first_offset < self.spans.start for batch in batches)
+        self.has_changes |= is_late
+        return is_late or any(kind != AcknowledgeType.RENEW for _, _, kind in ranges)
 
     def _ranges(self, batch: AcknowledgementBatch) -> Iterator[tuple[int, int, int]]:
         """Yield (first offset, last offset, type) for each run of one type. Offsets before the window are done, and skipped."""

@@ -102,6 +102,25 @@ def test_renewal_restarts_the_lock_timeout_without_a_write(node: Node, coordinat
     assert node.services.share_partitions.metrics.lock_timeouts == 3
 
 
+@pytest.mark.parametrize("kind", [ACCEPT, RENEW])
+@pytest.mark.parametrize(
+    ("error", "code", "start"),
+    [("NONE", "NONE", 3), ("COORDINATOR_NOT_AVAILABLE", "NONE", 3), ("FENCED_LEADER_EPOCH", "NOT_LEADER_OR_FOLLOWER", 0)],
+)
+def test_a_late_acknowledgement_of_the_last_delivery_is_confirmed_only_once_the_record_is_stored_as_finished(
+    node: Node, coordinator: Coordinator, holder: Member, kind: int, error: str, code: str, start: int
+) -> None:
+    configure(node, auto_offset_reset="earliest", delivery_count_limit="2")
+    assert acquired(holder.fetch((0, 2, RELEASE))) == [(0, 2, 2)]
+    coordinator.is_slow = True
+    node.pass_time(30_000)  # The locks expire, and the write that archives the records gets no response yet.
+    holder.send(holder.acknowledge_request((0, 2, kind), is_renew_ack=kind == RENEW), 2)
+    node.pass_time(1000)
+    assert not holder.transport.written
+    coordinator.answer(ErrorCode[error])  # Any further write succeeds.
+    assert (outcome(holder), coordinator.written[-1].start_offset) == ([code], start)
+
+
 def test_a_fetch_goes_on_waiting_while_another_connection_acknowledges(node: Node, holder: Member) -> None:
     holder.wait()
     second = Member(node)

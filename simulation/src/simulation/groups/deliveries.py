@@ -162,15 +162,14 @@ class Deliveries:
             )
 
     def confirmed(self, hold: Hold, verdict: AcknowledgeType, *, sent_ms: int, now_ms: int) -> None:
-        """Record a confirmed acknowledgement. A broker confirms but ignores one for a record archived at the delivery limit."""
+        """Record a confirmed acknowledgement. It must hold even if it came after the lock had expired."""
         self._event_counts[f"{verdict.name} confirmed"] += 1
         is_certain = self.is_certain(hold, now_ms)
         if verdict is AcknowledgeType.RENEW:
             hold.locked_until_ms = sent_ms + LOCK_MS if is_certain else hold.locked_until_ms
             return
-        may_be_used_up = self.most_deliveries(hold.index, hold.offset, hold.written_ms or 0) >= DELIVERY_LIMIT
-        # The confirmation promises nothing for an offset without a record (GAP), or one that may be deleted or archived.
-        if verdict is AcknowledgeType.GAP or hold.offset < self._deleted_below(hold.index) or (may_be_used_up and not is_certain):
+        # The confirmation promises nothing for an offset without a record (GAP), or one that may be deleted.
+        if verdict is AcknowledgeType.GAP or hold.offset < self._deleted_below(hold.index):
             return
         history, promise = self._history_of(hold), Promise(hold, verdict, now_ms)
         history.promises.append(promise)
