@@ -14,7 +14,7 @@ from board_events import article, comment, user
 from django.db import OperationalError, connection, transaction
 from servicekit.db import advisory_locks
 from servicekit.envelope import Envelope
-from servicekit.runtime.outages import sqlstate
+from servicekit.runtime.postgresql_errors import LOCK_NOT_AVAILABLE, sqlstate
 
 from notification.models import ARTICLE, COMMENT, key_of
 
@@ -23,7 +23,6 @@ MEMBERS = "members"  # The name of the global lock. Account events take it exclu
 RECIPIENT_LOCKS = 251
 # A frozen worker must not take the lists down. Only what it commits between a list and its mark can then be marked unlisted.
 NOTIFIERS_WAIT_MS = 500
-LOCK_NOT_AVAILABLE = "55P03"  # PostgreSQL's code for an expired lock_timeout.
 
 
 def lock_everything() -> None:

@@ -6,7 +6,8 @@ from contextlib import contextmanager
 from django.db import Error, connections
 
 from servicekit.consuming.positions import DependencyDown
-from servicekit.runtime.outages import QUERY_CANCELED, is_database_outage, needs_repair, sqlstate
+from servicekit.runtime.outages import is_database_outage, needs_repair
+from servicekit.runtime.postgresql_errors import QUERY_CANCELED, sqlstate
 
 
 def must_wait(error: Error, *, of_handler: bool) -> bool:

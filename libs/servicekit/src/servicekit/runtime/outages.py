@@ -19,6 +19,7 @@ from redis import RedisError
 from tinykraft_wire.client.retriable import RETRIABLE
 
 from servicekit.runtime import valkey_errors
+from servicekit.runtime.postgresql_errors import LOCK_NOT_AVAILABLE, QUERY_CANCELED, sqlstate
 
 if TYPE_CHECKING:
     from confluent_kafka import KafkaError
@@ -31,8 +32,10 @@ _SQLITE_OUTAGES = (
 _SQLITE_DAMAGE = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB)
 # Beginnings of SQLSTATEs (PostgreSQL's Appendix A): a lost connection, a standby, a conflict with another transaction, a full
 # disk or memory, too many connections, a lock timeout, a statement timeout, a shutdown, an I/O error.
-QUERY_CANCELED = "57014"
-_POSTGRESQL_OUTAGES = ("08", "25006", "40001", "40003", "40P01", "530", "531", "532", "533", "55P03", QUERY_CANCELED, "57P", "58")
+_POSTGRESQL_OUTAGES = (
+    *("08", "25006", "40001", "40003", "40P01", "530", "531", "532", "533"),
+    *(LOCK_NOT_AVAILABLE, QUERY_CANCELED, "57P", "58"),
+)
 # libpq gives a failed connection no code. These texts mean that the server or its pooler is up, and refuses our settings.
 _REFUSED_LOGIN = re.compile(
     r'authentication failed|no password supplied|pg_hba\.conf|(role|database) ".*" does not exist|no such database|pool_mode'
@@ -70,11 +73,6 @@ def needs_repair(error: Error) -> bool:
     if isinstance(error.__cause__, sqlite3.Error):
         return _sqlite_code(error) in _SQLITE_DAMAGE
     return isinstance(error, OperationalError) and not sqlstate(error) and bool(_REFUSED_LOGIN.search(str(error)))
-
-
-def sqlstate(error: Error) -> str:
-    """Return PostgreSQL's code of the error, or an empty string. psycopg calls it `sqlstate`, and psycopg2 `pgcode`."""
-    return str(getattr(error.__cause__, "sqlstate", None) or getattr(error.__cause__, "pgcode", None) or "")
 
 
 def _sqlite_code(error: Error) -> int:

@@ -16,12 +16,12 @@ from typing import Any
 from django.conf import settings
 from django.db import OperationalError, connection
 
+from servicekit.runtime.postgresql_errors import LOCK_NOT_AVAILABLE, QUERY_CANCELED, sqlstate
 from servicekit.upkeep.erasing import holders
 from servicekit.upkeep.erasing.waiting import POLL_SECONDS, READERS_SECONDS, NotErased, wait_until
 
 # The lock_timeout and statement_timeout of a rewrite. Both are short, since requests queue behind it, and give up after 10 s.
 LOCK_MS, REWRITE_MS = 200, 3000
-LOCK_NOT_AVAILABLE, QUERY_CANCELED = "55P03", "57014"  # SQLSTATE codes
 # A rewrite that was cancelled for a waiting request is tried again after a pause, in which the delayed requests finish.
 TRIES_MAX, PAUSE_SECONDS = 3, 2.0
 WATCH_SECONDS = 0.05
@@ -187,7 +187,7 @@ def _try_statement(statement: str, failures: list[str]) -> bool:
     try:
         _query(statement)
     except OperationalError as error:
-        failures.append(getattr(error.__cause__, "sqlstate", ""))
+        failures.append(sqlstate(error))
         if failures[-1] not in (LOCK_NOT_AVAILABLE, QUERY_CANCELED):
             raise
         return failures[-1] == QUERY_CANCELED

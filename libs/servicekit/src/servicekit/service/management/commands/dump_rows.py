@@ -25,6 +25,7 @@ from django.db import DatabaseError, OperationalError, connection
 
 from servicekit.runtime import snapshot_orders
 from servicekit.runtime.command_line import import_rest_framework_without_extras
+from servicekit.runtime.postgresql_errors import LOCK_NOT_AVAILABLE, sqlstate
 from servicekit.runtime.sqlite_snapshot import Snapshot
 from servicekit.upkeep import dumps, snapshots
 from servicekit.worker import hooks
@@ -67,7 +68,7 @@ def _holding() -> Iterator[None]:
             snapshots.begin()
             yield
     except OperationalError as error:
-        if "locked" not in str(error) and getattr(error.__cause__, "sqlstate", "") != "55P03":  # lock_not_available
+        if "locked" not in str(error) and sqlstate(error) != LOCK_NOT_AVAILABLE:
             raise
         raise snapshot_orders.Busy from error
 
