@@ -82,6 +82,33 @@ def test_label_of_a_name_is_believed_even_if_its_bytes_resemble_unicode(text, la
     assert parse(b"text", headers=disposition.encode(), kind="application/pdf").files == [(f"{text}.pdf", b"text")]
 
 
+@pytest.mark.parametrize("form", ["{}", "{}!\n\n-- \nSent from my phone"])
+@pytest.mark.parametrize(
+    ("text", "label"), [("체크", "euc-kr"), ("책", "euc-kr"), ("予測", "euc-jp"), ("未知模式", "gbk"), ("翻譯", "big5")]
+)
+def test_label_of_a_short_text_is_believed_even_if_its_bytes_are_valid_utf_8(text, label, form):
+    message = parse(form.format(text).encode(label), label, b"Subject: " + text.encode(label))
+    assert (message.text, message.subject) == (form.format(text), text)
+    assert message.problems == [f"its label gives {text} and UTF-8 gives {text.encode(label).decode()}; it is read as {text}"]
+
+
+@pytest.mark.parametrize("label", ["euc-kr", "gbk", "windows-1251"])
+@pytest.mark.parametrize("text", ["안녕", "谢谢", "café", "£5", "20°", "Спасибо"])
+def test_short_utf_8_text_overrules_a_wrong_label(text, label):
+    assert parse(text.encode(), label).text == text
+
+
+@pytest.mark.parametrize(("text", "label", "reading"), [("20째", "euc-kr", "20°"), ("Ні", "windows-1251", "\u0373")])
+def test_short_text_that_no_rule_decides_is_named_in_the_report(text, label, reading):
+    problems = parse(text.encode(label), label).problems
+    assert problems == [f"its label gives {text.lstrip('20')} and UTF-8 gives {reading[-1]}; it is read as {reading[-1]}"]
+
+
+@pytest.mark.parametrize(("text", "label"), [(KOREAN, "euc-kr"), ("Спасибо", "koi8-r"), ("café", "iso-8859-1"), ("é", "")])
+def test_utf_8_text_that_is_long_or_has_a_default_label_is_not_in_doubt(text, label):
+    assert parse(text.encode(), label).problems == []
+
+
 @pytest.mark.parametrize(("label", "codec"), [("unicode", "utf-16-le"), ("unicode", "utf-16"), ("unicodeFFFE", "utf-16-be")])
 def test_outlooks_labels_for_utf_16_are_known(label, codec):
     assert parse(KOREAN.encode(codec), label).text == KOREAN

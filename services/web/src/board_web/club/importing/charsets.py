@@ -6,7 +6,7 @@ from email import errors, header
 from chardet.registry import lookup_encoding
 
 from board_web.club import charsets
-from board_web.club.charsets import Decoded
+from board_web.club.charsets import UNDECODED, Decoded
 
 WESTERN = "cp1252"
 DEFAULT_LABELS = (WESTERN, "utf-8")  # Many mail programs put these on any text.
@@ -34,6 +34,11 @@ _OTHER_LABELS = {
     "unicode": "utf-16-le",
     "unicodefffe": "utf-16-be",
 }
+# Text in another charset can be valid UTF-8 by chance, but hardly with more characters beyond ASCII than this.
+CHANCE_CHARACTERS_MAX = 6
+_EAST_ASIAN_CHARSETS = ("cp932", "euc_jis_2004", "cp949", "gb18030", "cp950", "big5hkscs")
+# By chance, these charsets give stray two-byte characters. Real UTF-8 has longer ones, or has them in a word, as in café and £5.
+_REAL_UTF_8 = re.compile(rf"[^\x00-\u07ff{UNDECODED}]|[0-9A-Za-z][^\x00-\x7f]|[^\x00-\x7f][0-9A-Za-z]")
 _ENCODED_WORD = r"=\?[\w*:.-]+\?[BbQq]\?[^?]*\?="  # RFC 2047: =?charset?encoding?text?=
 _ENCODED_WORDS = re.compile(rf"{_ENCODED_WORD}(?:\s*{_ENCODED_WORD})*")  # Neighbours may share the bytes of one character.
 
@@ -45,23 +50,41 @@ def codec_of(label: str | None) -> str | None:
     return _OTHER_LABELS.get(name) or (None if codec is None else _MEANT_CODECS.get(codec, codec))
 
 
+def _rival_reading(data: bytes, decoded: Decoded, labelled: str | None) -> Decoded | None:
+    """Return the reading by the label, if the bytes are valid in it and may have been taken for UTF-8 by chance."""
+    if decoded.codec != "utf-8" or labelled is None or labelled in DEFAULT_LABELS:
+        return None
+    if not 0 < len(decoded.text) - len(decoded.text.encode("ascii", "ignore")) <= CHANCE_CHARACTERS_MAX:
+        return None
+    rival = Decoded.of(data, labelled)
+    return None if UNDECODED in rival.text else rival
+
+
 class Decoder:
     """Decodes the parts of one mail, and notes for the report how. `archive_charset` is the value of `--charset`."""
 
     def __init__(self, archive_charset: str | None = None) -> None:
         self.samples: dict[str, str] = {}  # By the charset and where it comes from, such as "cp949 (guessed)".
+        self.doubts: list[str] = []  # The report's line for the first text that has two valid readings.
         self._noted_codecs: set[str] = set()
         self._archive_codec = codec_of(archive_charset)
 
     def decode(self, data: bytes, label: str | None) -> Decoded:
-        """Decode without a note for the report."""
+        """Decode without a sample for the report."""
         labelled = codec_of(label)
         declared = [labelled] if labelled else []
         if self._archive_codec and labelled in (None, *DEFAULT_LABELS):
             declared.append(self._archive_codec)
-        if declared:
-            return charsets.decode(data, declared, default=declared[0])
-        return charsets.decode(data, _GUESSED_CHARSETS)
+        if not declared:
+            return charsets.decode(data, _GUESSED_CHARSETS)
+        detected = charsets.decode(data, declared, default=declared[0])
+        rival = _rival_reading(data, detected, labelled)
+        if rival is None:
+            return detected
+        chosen = rival if labelled in _EAST_ASIAN_CHARSETS and not _REAL_UTF_8.search(detected.text) else detected
+        if not self.doubts:
+            self.doubts.append(f"its label gives {rival.sample} and UTF-8 gives {detected.sample}; it is read as {chosen.sample}")
+        return chosen
 
     def text(self, data: bytes, label: str | None) -> str:
         decoded = self.decode(data, label)

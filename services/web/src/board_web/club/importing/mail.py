@@ -85,7 +85,7 @@ def _parse(raw: bytes | bytearray, archive_charset: str | None) -> Message:
         subject=subject,
         text=body.text.content,
         files=list(body.files),
-        problems=remarks,
+        problems=remarks + decoder.doubts,
         is_markdown=body.text.is_markdown,
         losses=list(dict.fromkeys(body.text.losses)),
         hidden_files=body.hidden_files,

@@ -20,7 +20,7 @@ from board_web.forum.pictures import uses
 
 # Raise it when a repeated import should convert finished messages again, and when a mail may be decoded differently, because only
 # outdated entries are matched with mails that lack an id. Releases 1.0.0 to 1.4.0 have 1 to 4.
-IMPORTER_VERSION = 6
+IMPORTER_VERSION = 7
 AWAITS_REPAIR = 0  # Stands in for the version of a text that must be converted again, as for a file beyond the quota.
 
 
