@@ -18,7 +18,10 @@ from board_web.forum.pages import new_comments
 from board_web.forum.visits.models import Visit
 from board_web.forum.visits.recording import Seen, Visits, visits
 from django.db import connection
+from django.template.loader import render_to_string
 from django.test.utils import CaptureQueriesContext
+from django.utils import translation
+from django.utils.html import strip_tags
 from page_visitor import Visitor
 from servicekit.envelope import format_time
 
@@ -258,3 +261,12 @@ def test_a_later_visit_through_another_process_replaces_a_buffered_one_and_is_ex
     assert list(Visit.objects.values_list("article_id", "until")) == [(7, later.until)]
     here.write_all_of(member_id)
     assert Visit.objects.count() == 2
+
+
+def test_a_screen_reader_hears_no_plural_after_a_count_of_one() -> None:
+    def heard(count: int) -> str:
+        item = {"id": "1", "comment_count": count, "new_comments": count}
+        with translation.override("en"):
+            return " ".join(strip_tags(render_to_string("pages/_comment_count.html", {"item": item})).split())
+
+    assert (heard(1), heard(2)) == ("Comments 1+1 new comment", "Comments 2+2 new comments")

@@ -102,6 +102,12 @@ def test_topic_that_a_group_has_left_adds_no_lag_in_the_list(guest: Visitor, sho
     assert summary.lag == 5
 
 
+@pytest.mark.parametrize(("log_end", "words"), [(5, "1 record behind"), (6, "2 records behind")])
+def test_topic_page_has_a_singular_for_the_lag(guest: Visitor, show: Show, log_end: int, words: str) -> None:
+    show(group("billing", log_end=log_end))
+    assert words in source(guest, "/console/topics/orders")
+
+
 def test_streams_group_is_listed_and_opens(guest: Visitor, show: Show) -> None:
     show(group("word-count", is_live=True, type=STREAMS, epoch=3))
     assert ">streams<" in source(guest, "/console/groups")
