@@ -306,11 +306,17 @@ def _details(group: Group, progress: Progress) -> Iterator[str]:
         yield gettext_noop("The rebalance has lasted at least %(rebalancing)s.")
     if progress.is_abandoned and progress.lag:
         yield gettext_noop("No consumer has been seen lately, so the group may be abandoned.")
-    if progress.deleted_unread:
+    if progress.deleted_unread == 1:
+        yield gettext_noop("Of the lag, 1 record was deleted unread.")
+    elif progress.deleted_unread:
         yield gettext_noop("Of the lag, %(deleted)s records were deleted unread.")
-    if progress.lost:
+    if progress.lost == 1:
+        yield gettext_noop("The group has lately lost about 1 record, which was deleted before it read it.")
+    elif progress.lost:
         yield gettext_noop("The group has lately lost about %(lost)s records, which were deleted before it read them.")
-    if progress.replayed:
+    if progress.replayed == 1:
+        yield gettext_noop("Its offsets have lately moved back by 1 record.")
+    elif progress.replayed:
         yield gettext_noop("Its offsets have lately moved back by %(replayed)s records.")
     if (progress.commit_seconds or 0) >= _NOTABLE_COMMIT_SECONDS and progress.lag and group.members:
         yield gettext_noop("The group usually commits within about %(usual)s.")

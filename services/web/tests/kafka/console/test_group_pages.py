@@ -83,6 +83,13 @@ def test_crash_loop_says_how_long_and_how_often_and_links_to_the_record(language
     assert all(part in text for part in (*parts, '<a href="/console/topics/orders/0/4">orders-0'))
 
 
+@pytest.mark.parametrize("field", ["deleted_unread", "lost", "replayed"])
+def test_explanation_has_a_singular_for_one_record(field: str) -> None:
+    with translation.override("en"):
+        one, two = (explanation(group("a"), Progress(Status.UNKNOWN, 5, **{field: count})) for count in (1, 2))
+    assert re.search(r"\b1 record\b", one) and "2 records" in two
+
+
 def test_name_in_a_sentence_stays_text() -> None:
     progress = Progress(Status.UNKNOWN, None, cause=Cause.TOPIC_MISSING, missing_topics=("<b>%s",))
     assert "&lt;b&gt;%s" in explanation(group("a"), progress)
