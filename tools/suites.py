@@ -20,6 +20,8 @@ class Suite:
     path: str
     # The tier of its tests that have no tier mark.
     tier: str = QUICK
+    # The first tier that repeats its tests on PostgreSQL.
+    postgresql_tier: str = CI
     # CPU-bound suites run first, so that they do not slow down tests that have timeouts.
     cpu_bound: bool = False
     # Beyond the quick tier, its tests are spread over all cores.
@@ -116,7 +118,8 @@ SUITES = (
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("browser", "end to end", "tests/browser", FULL),
     Suite("crash", "crash", "tests/crash", FULL),
-    Suite("web", "services", "services/web", without=WEB_PAGES),
+    # Web has the most tests, and leaves nearly all SQL to the ORM.
+    Suite("web", "services", "services/web", postgresql_tier=FULL, without=WEB_PAGES),
     Suite("conformance", "conformance", "tests/conformance", CI),
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("model", "end to end", "tests/model", FULL),
@@ -124,7 +127,7 @@ SUITES = (
     Suite("delivery", "delivery", "tests/delivery", CI),
     Suite("broker.real-time", "unit", "broker/tests", only=BROKER_IN_REAL_TIME),
     Suite("celery", "unit", "libs/celery/tests"),
-    Suite("web.pages", "services", "services/web", only=WEB_PAGES),
+    Suite("web.pages", "services", "services/web", postgresql_tier=FULL, only=WEB_PAGES),
     Suite("promises", "promises", "tests/promises"),
     Suite("cli", "unit", "cli/tests"),
     *(Suite(name, "services", f"services/{name}") for name in SERVICES if name != "web"),

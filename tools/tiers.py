@@ -10,12 +10,13 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
-from suites import FULL, QUICK, SOAK, SUITES, TIERS
+from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
 
 # Fixtures that need Java, PostgreSQL or a browser. A parameter counts too: `database` and `target` choose a fixture by it.
 NEEDS_MORE = frozenset({"kafka_jars", "apache_kafka", "apache_kafka_board", "postgresql_url", "postgresql", "chromium", "minio"})
 # If no collected test is in the chosen tier: the first tier that has one.
 LOWEST_TIER = pytest.StashKey[str]()
+UNLISTED = Suite("unlisted", "unit", ".")  # Gives the default tiers to a file outside all suites.
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -37,7 +38,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """In the quick tier, skip the files of slower suites that have no `quick` mark, because importing them is slow."""
-    if config.option.tier == QUICK and collection_path.match("test_*.py") and tier_of_suite(collection_path, config) != QUICK:
+    if config.option.tier == QUICK and collection_path.match("test_*.py") and suite_of(collection_path, config).tier != QUICK:
         return "mark.quick" not in collection_path.read_text("utf-8") or None
     return None
 
@@ -66,22 +67,18 @@ def pytest_collection_finish() -> None:
 def tier_of(item: pytest.Item) -> str:
     # From the module to the function, and last the mark of a parameter.
     marked = [mark.name for node in item.listchain() for mark in node.own_markers if mark.name in TIERS]
-    tier = marked[-1] if marked else tier_of_suite(item.path, item.config)
-    if is_webs_on_postgresql(item):
-        return max(tier, FULL, key=TIERS.index)
+    suite = suite_of(item.path, item.config)
+    tier = marked[-1] if marked else suite.tier
+    if hasattr(item, "callspec") and item.callspec.params.get("database") == "postgresql":
+        tier = max(tier, suite.postgresql_tier, key=TIERS.index)
     if tier == QUICK and needs_more_than_python(item):
         return TIERS[TIERS.index(QUICK) + 1]
     return tier
 
 
-def tier_of_suite(path: Path, config: pytest.Config) -> str:
-    return next((suite.tier for suite in SUITES if path.is_relative_to(config.rootpath / suite.path)), QUICK)
-
-
-def is_webs_on_postgresql(item: pytest.Item) -> bool:
-    """Web has the most tests, and leaves nearly all SQL to the ORM. So they run on PostgreSQL only from the full tier on."""
-    is_on_postgresql = hasattr(item, "callspec") and item.callspec.params.get("database") == "postgresql"
-    return is_on_postgresql and item.path.is_relative_to(item.config.rootpath / "services/web")
+def suite_of(path: Path, config: pytest.Config) -> Suite:
+    """Return the first suite of the directory that has this file."""
+    return next((suite for suite in SUITES if path.is_relative_to(config.rootpath / suite.path)), UNLISTED)
 
 
 def needs_more_than_python(item: pytest.Item) -> bool:

@@ -71,7 +71,8 @@ MAY_LOSE = "power-fails"
 QUICK = "leader-is-cut-off"  # The only script of the quick tier.
 # The scripts with random faults are run by test_growing_runs.py.
 FIXED = [name for name in SCRIPTS if name not in RANDOM_SCRIPTS]
-RUNS = [case for name in FIXED for case in seeds(name, name, tier="quick" if name == QUICK else "ci")]
+TIERS = dict.fromkeys(FIXED, "full") | dict.fromkeys(FIXED[::4], "ci") | {QUICK: "quick"}
+RUNS = [case for name, tier in TIERS.items() for case in seeds(name, name, tier=tier)]
 
 
 @pytest.mark.parametrize(("script", "seed"), RUNS)

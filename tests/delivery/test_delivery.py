@@ -22,7 +22,6 @@ from delivery.scenario import Brokers, Scenario, Workload
 from delivery.topics import Topics
 from peers.apache_kafka import ApacheKafka
 from produce_proxy import ProduceProxy
-from repeats import soak_after
 from tinykraft.testing import Cluster
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20270104
@@ -32,13 +31,17 @@ SEED_TIMEOUT_SECONDS = 900
 OVERRIDES = {"auto.create.topics.enable": "false", "auto.leader.rebalance.enable": "false", "log.segment.delete.delay.ms": "1000"}
 # Who writes, and to which brokers. A plain client never writes through the proxy, where no broker could keep librdkafka from
 # losing a refused first batch.
-IN_CI_TIER = [("librdkafka", "ours"), ("java", "ours"), ("relay", "ours"), ("relay", "proxied"), ("relay", "kafka")]
+IN_CI_TIER = [("librdkafka", "ours"), ("relay", "proxied")]
+IN_FULL_TIER = [("java", "ours"), ("relay", "ours"), ("relay", "kafka")]
 COMBINATIONS = [
     *IN_CI_TIER,
+    *IN_FULL_TIER,
     ("franz_go", "ours"),
     *((writer, "crashing") for writer in ("librdkafka", "java", "franz_go", "relay")),
     ("relay", "kafka_cluster"),
 ]
+TIERS = dict.fromkeys(COMBINATIONS, "soak") | dict.fromkeys(IN_FULL_TIER, "full") | dict.fromkeys(IN_CI_TIER, "ci")
+RUNS = [pytest.param(*combination, marks=getattr(pytest.mark, tier)) for combination, tier in TIERS.items()]
 StartWorkload = Callable[[ExitStack, str], Workload]
 
 
@@ -103,7 +106,7 @@ def check_seed(seed: int, writer: StartWorkload, brokers: Brokers, request: pyte
 
 
 @pytest.mark.timeout(SEED_TIMEOUT_SECONDS)
-@pytest.mark.parametrize(("writer", "brokers"), soak_after(len(IN_CI_TIER), COMBINATIONS), indirect=True)
+@pytest.mark.parametrize(("writer", "brokers"), RUNS, indirect=True)
 def test_nothing_delivered_is_lost(writer: StartWorkload, brokers: Brokers, request: pytest.FixtureRequest) -> None:
     check_seed(SEED, writer, brokers, request)
 

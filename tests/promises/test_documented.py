@@ -165,7 +165,8 @@ def unannounced(missing: set[str], notes: str) -> list[str]:
     return sorted(missing - set(re.findall(r"`(?:\./)?([^`\n]+)`", notes)))
 
 
-@pytest.mark.parametrize("kind", EXAMPLES)
+# The commands take the longest, because each prints its help in a new process.
+@pytest.mark.parametrize("kind", [pytest.param(kind, marks=pytest.mark.full if kind is commands else ()) for kind in EXAMPLES])
 def test_what_the_last_release_documented_exists(release: Path, kind) -> None:
     documented, missing = kind(release)
     assert EXAMPLES[kind] - documented == set(), "the test no longer finds these in the documentation"
