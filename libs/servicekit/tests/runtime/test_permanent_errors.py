@@ -1,5 +1,6 @@
 """Tests what counts as an outage of a database or of Kafka, and that servicekit handles no other error as one."""
 
+import gc
 import logging
 import sqlite3
 import threading
@@ -59,6 +60,7 @@ def test_a_wrong_statement_is_no_outage(database, statement: str) -> None:
     assert is_permanent(error_of(statement))
 
 
+@pytest.mark.filterwarnings("ignore:unclosed database:ResourceWarning")
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_locked_sqlite_is_an_outage_and_a_damaged_one_is_not(database, tmp_path: Path) -> None:
     with closing(sqlite3.connect(tmp_path / "locked")) as other:
@@ -66,6 +68,8 @@ def test_a_locked_sqlite_is_an_outage_and_a_damaged_one_is_not(database, tmp_pat
         assert is_database_outage(error_of("CREATE TABLE t (a)", NAME=str(tmp_path / "locked"), OPTIONS={"timeout": 0}))
     (tmp_path / "damaged").write_text("no database" * 100)
     assert is_permanent(error_of("CREATE TABLE t (a)", NAME=str(tmp_path / "damaged")))
+    # Django leaves a connection open if its first PRAGMA fails. From Python 3.13 on, that would be a warning in a later test.
+    gc.collect()
 
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
