@@ -9,6 +9,7 @@ import runpy
 import shutil
 import subprocess
 import sys
+import sysconfig
 import tomllib
 from pathlib import Path
 from typing import Any
@@ -81,6 +82,14 @@ def test_member_is_built_as_the_root_is(member: Path) -> None:
     assert tables["tool"]["pdm"]["build"]["wheel-data"] == manifest(ROOT)["tool"]["pdm"]["build"]["wheel-data"]
     for name in tables["project"].get("license-files", []):
         assert (member / name).read_bytes() == (ROOT / name).read_bytes(), "copy the root's"
+
+
+def test_editable_installation_adds_only_existing_source_directories_to_the_path() -> None:
+    packages = Path(sysconfig.get_path("purelib"))
+    lines = [line for file in packages.glob("*tinykraft_board*.pth") for line in file.read_text("locale").splitlines()]
+    added = {(packages / line).resolve() for line in lines}
+    assert ROOT / "broker/src" in added
+    assert [path for path in added if path == ROOT or not path.is_dir()] == []
 
 
 @pytest.mark.parametrize("member", ["broker", "libs/servicekit"])
