@@ -26,9 +26,11 @@ from promises import (
     app_user,
     club,
     corrected,
+    dead_letter,
     emptied,
     handed_over,
     kept_records,
+    learner,
     moved_in,
     outbox_rows,
     private_club,
@@ -101,6 +103,10 @@ def test_a_data_directory_opens(name: str, tmp_path: Path) -> None:
             handed_over.check(board, services, story["handed_over"])
         if "emptied" in story:
             emptied.check(board, services, story["emptied"])
+        if "learner" in story:
+            learner.check(board, services, story["learner"])
+        if "dead_letter" in story:
+            assert dead_letter.observe(services) == story["dead_letter"]
         if "outbox_rows" in story:
             assert outbox_rows.observe(services) == story["outbox_rows"]
         if "moved_in" in story:
@@ -169,6 +175,10 @@ def test_databases_of_postgresql_open(name: str, tmp_path: Path) -> None:
                 handed_over.check(board, services, story["handed_over"])
             if "emptied" in story:
                 emptied.check(board, services, story["emptied"])
+            if "learner" in story:
+                learner.check(board, services, story["learner"])
+            if "dead_letter" in story:
+                assert dead_letter.observe(services) == story["dead_letter"]
             if "outbox_rows" in story:
                 assert outbox_rows.observe(services) == story["outbox_rows"]
             if "moved_in" in story:

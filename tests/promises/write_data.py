@@ -29,9 +29,11 @@ from promises import (
     app_user,
     club,
     corrected,
+    dead_letter,
     emptied,
     handed_over,
     kept_records,
+    learner,
     moved_in,
     outbox_rows,
     private_club,
@@ -116,6 +118,8 @@ def tell_club_story(board: RunningBoard, services: Services) -> Json:
     story["app_user"] = app_user.tell_story(board, services)
     story["handed_over"] = handed_over.tell_story(board, services, tokens[0])
     story["emptied"] = emptied.tell_story(board, services, tokens[0])
+    story["learner"] = learner.tell_story(board, services, tokens[0])
+    story["dead_letter"] = dead_letter.tell_story(services)
     return story
 
 
