@@ -24,9 +24,10 @@ CONFIGURATION = (
 )
 MARKERS = "markers =\n  quick\n  ci\n  full\n  soak\n"
 TABLE = """
-from types import SimpleNamespace as Suite
+from collections import namedtuple
+Suite = namedtuple("Suite", "name kind path tier postgresql_tier", defaults=("quick", "ci"))
 QUICK, CI, FULL, SOAK = TIERS = ("quick", "ci", "full", "soak")
-SUITES = [Suite(path=name, tier=QUICK) for name in ("good", "mixed", "broken", "empty")] + [Suite(path="slow", tier=FULL)]
+SUITES = [Suite(name, name, name) for name in ("good", "mixed", "broken", "empty")] + [Suite("slow", "slow", "slow", FULL)]
 """
 GOOD = "def test_one(): pass\ndef test_two(): pass\n"
 MIXED = "import pytest\ndef test_good(): pass\ndef test_bad(): assert 0\ndef test_away(): pytest.skip('no engine')\n"
