@@ -132,8 +132,10 @@ def test_repeated_marks_take_linear_work(seed: int) -> None:
 
 
 @pytest.mark.ci
-def test_text_over_its_rendering_budget_is_shown_as_plain_text() -> None:
-    text = COSTLY["a long address, used often"](32_000) + "<b>"
+@pytest.mark.parametrize(("kind", "length"), [("a long address, used often", 4000), ("a title without an end", 32_000)])
+def test_text_over_its_rendering_budget_is_shown_as_plain_text(kind: str, length: int) -> None:
+    """The first text makes too much HTML, and the second takes too many steps."""
+    text = COSTLY[kind](length) + "<b>"
     assert render(text) == f'<p class="plain-text" dir="auto">{text.replace("<b>", "&lt;b&gt;")}</p>'
 
 
