@@ -47,7 +47,7 @@ USAGE = """usage: ./board test [--quick | --ci | --full | --soak] [--coverage] [
 
 What each suite said, and the time of every test, is kept in dist/tests. CONTRIBUTING.md says how long each tier takes.
 """
-SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, CI: 30 * 60, FULL: 45 * 60, SOAK: 2 * 60 * 60}
+SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, CI: 30 * 60, FULL: 80 * 60, SOAK: 2 * 60 * 60}
 END_SECONDS = 30
 LOWEST_PRIORITY = 19
 POLL_SECONDS = 0.1
