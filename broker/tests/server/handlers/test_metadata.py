@@ -187,6 +187,7 @@ def test_fenced_broker_lists_itself_if_no_other_is_alive(node: Node) -> None:
     response = node.ask(asked("t"))
     assert [broker.node_id for broker in response.brokers] == [1]
     assert response.controller_id == -1
+    assert node.ask(MetadataRequest(topics=[])).brokers == [], "tools wait with this request until a broker is unfenced"
 
 
 def test_producers_of_transactions_see_a_fenced_broker_for_one_more_session() -> None:

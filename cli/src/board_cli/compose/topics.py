@@ -27,10 +27,10 @@ def _wait_for_brokers(servers: str) -> None:
     wanted = len(servers.split(","))
     for _ in attempts(JOIN_SECONDS, POLL_SECONDS):
         try:
-            brokers = admin.list_topics(timeout=REQUEST_TIMEOUT_SECONDS).brokers
+            metadata = admin.list_topics(timeout=REQUEST_TIMEOUT_SECONDS)
         except KafkaException:
             continue
-        if len(brokers) >= wanted:
+        if len(metadata.brokers) >= wanted and metadata.controller_id >= 0:  # A fenced broker may list itself, but no controller.
             return
     raise CliError(f"not all of {servers} joined the cluster within {JOIN_SECONDS} s; see docker compose logs")
 

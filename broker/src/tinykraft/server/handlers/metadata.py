@@ -91,12 +91,12 @@ def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerSe
     # naming its topics and allowing their creation.
     may_use_transactions = request.topics and request.allow_auto_topic_creation and topic_names.TRANSACTION_STATE in image.topics
     # A response with topics but no brokers can disconnect librdkafka for good (its issue 5301), so this broker stays listed.
-    are_all_fenced = all(registered.fenced for registered in image.brokers.values())
+    would_be_empty = bool(topics) and all(registered.fenced for registered in image.brokers.values())
     brokers = []
     for _, registered in sorted(image.brokers.items()):
         endpoint = registered.endpoint(context.listener_name)
         is_kept = may_use_transactions and registered.broker_id in broker.lately_fenced
-        is_last_resort = are_all_fenced and registered.broker_id == broker.node_id
+        is_last_resort = would_be_empty and registered.broker_id == broker.node_id
         if endpoint is not None and (is_kept or is_last_resort or not registered.fenced):
             brokers.append(
                 MetadataResponseBroker(node_id=registered.broker_id, host=endpoint.host, port=endpoint.port, rack=registered.rack)
