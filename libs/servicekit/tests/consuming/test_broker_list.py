@@ -6,7 +6,7 @@
 from contextlib import closing, suppress
 
 import pytest
-from confluent_kafka import KafkaException
+from confluent_kafka import Consumer, KafkaException
 from event_histories import posts
 from produce_proxy import ProduceProxy
 from servicekit.consuming import broker_list
@@ -39,6 +39,15 @@ def test_consumer_continues_after_it_got_no_brokers(kafka, topic, name, diary, r
         kafka.send(topic, *after)
         wait_until(lambda: diary.has_all(before + after), "the later events", 60)
     assert statistics, "the project's own callback is still called"
+
+
+@pytest.mark.parametrize("client_id", ["DOMAIN\\worker", 'a"b', "가" * 33, "가" * 45, "a" * 300], ids=lambda text: str(len(text)))
+def test_any_client_id_is_safe(kafka, client_id):
+    settings = {"bootstrap.servers": kafka.bootstrap_servers, "group.id": "g", "client.id": client_id}
+    brokers = broker_list.BrokerList(settings | {"statistics.interval.ms": 10})
+    with closing(Consumer(settings | brokers.settings())) as consumer:
+        assert consumer.consume(1, 0.3) == []
+    assert not brokers.is_empty
 
 
 @pytest.mark.usefixtures("prompt_commits")
