@@ -1,7 +1,7 @@
 """Checks that removed texts leave every route at once, and that no outage brings them back before their events have arrived."""
 
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -100,23 +100,34 @@ def test_withdrawn_texts_stay_away_when_the_relays_return_before_the_consumers(w
     watch.stays_away_until(lambda: not watch.get("/v1/home").json()["behind_seconds"], "the consumers")
 
 
-@pytest.mark.parametrize("workers", [RELAYS, CONSUMERS], ids=["relays", "consumers"])
-def test_withdrawn_texts_stay_away_while_their_owners_are_down(watch: Watch, workers: tuple[str, ...]) -> None:
-    board = watch.board
-    with board.stopped(*workers):
+@pytest.fixture(params=[RELAYS, CONSUMERS], ids=["relays", "consumers"])
+def withdrawn(watch: Watch, request: pytest.FixtureRequest) -> Iterator[Watch]:
+    """The texts are withdrawn while these workers are stopped. Keep the test short: after a minute the board restarts them."""
+    with watch.board.stopped(*request.param):
         watch.withdraw()
         assert watch.showing() == []
-        with board.stopped("article"):
-            watch.stays_away_until(watch.lists_unconfirmed, "the other posts without the article service")
-            comments = f"/v1/comments?article_id={watch.kept}"
-            watch.stays_away_until(lambda: watch.get(comments).ok, "the comments of an unchanged post")
-        with board.origins_stopped():
-            for name in ("read-view", "popular", "search", "notification"):
-                board.kill(name)  # Their successors know nothing of what these have confirmed.
-            assert watch.showing() == []
-            watch.stays_away_until(watch.lists_unconfirmed, "the other posts from a new process")
+        yield watch
     watch.stays_away_until(watch.has_sent_everything, "the relays' backlog")
-    board.wait_ready()
+    watch.board.wait_ready()
+
+
+def test_withdrawn_texts_stay_away_while_the_article_service_is_down(withdrawn: Watch) -> None:
+    def has_the_other_texts() -> bool:
+        return withdrawn.lists_unconfirmed() and withdrawn.get(f"/v1/comments?article_id={withdrawn.kept}").ok
+
+    with withdrawn.board.stopped("article"):
+        # One look at all routes takes many seconds, because each may wait for the stopped service.
+        assert withdrawn.showing() == []
+        wait_until(has_the_other_texts, "the other posts and their comments without the article service")
+        assert withdrawn.showing() == []
+
+
+def test_withdrawn_texts_stay_away_from_new_processes_while_their_owners_are_down(withdrawn: Watch) -> None:
+    with withdrawn.board.origins_stopped():
+        for name in ("read-view", "popular", "search", "notification"):
+            withdrawn.board.kill(name)  # Their successors know nothing of what these have confirmed.
+        assert withdrawn.showing() == []
+        withdrawn.stays_away_until(withdrawn.lists_unconfirmed, "the other posts from a new process")
 
 
 def test_a_post_without_comments_is_deleted_whole_while_valkey_hangs(own_board: EmbeddedBoard) -> None:

@@ -55,6 +55,8 @@ def request_mail_during_outage(board: EmbeddedBoard) -> Member:
 
 def kill_and_receive(board: EmbeddedBoard, server: MailServer) -> str:
     """Kill the worker, start the mail server, and return the key of the reset link that arrives."""
+    # A worker that dies between sending a retry and acknowledging the task leaves two attempts, which then run at once.
+    log_guard.expect("web-worker", "waits for the server's reply to an earlier attempt")
     board.kill("web worker")
     with server.up():
         wait_until(lambda: bool(server.texts), "the mail", 180)
