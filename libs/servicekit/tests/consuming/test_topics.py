@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaExcepti
 from confluent_kafka.admin import AdminClient, NewTopic
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.consuming.topics import Topics
+from servicekit.runtime.outages import is_permanent
 from tinykraft.testing import Cluster
 from waiting import wait_until
 
@@ -39,6 +40,10 @@ def test_offsets_are_unknown_while_their_leader_is_down_and_known_again_after_an
         cluster.kill(victim)
         with pytest.raises(KafkaException):
             topics.offsets("orders", 0)
+        wait_until(lambda: cluster.metadata("orders").topics[0].partitions[0].leader_id < 0, "a partition without a leader")
+        with pytest.raises(KafkaException) as leaderless:
+            Topics(servers, "a test").offsets("orders", 0)
+        assert not is_permanent(leaderless.value)
         cluster.start(victim)
         wait_until(are_known, "the offsets in the leader's new epoch")
 

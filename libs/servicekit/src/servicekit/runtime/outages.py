@@ -48,6 +48,7 @@ _KAFKA_OUTAGES = (
     *("_TRANSPORT", "_RESOLVE", "_ALL_BROKERS_DOWN", "_UNKNOWN_BROKER", "BROKER_NOT_AVAILABLE", "_ISR_INSUFF"),
     *("_TIMED_OUT", "_TIMED_OUT_QUEUE", "_MSG_TIMED_OUT", "_QUEUE_FULL", "_RETRY"),
     *("_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION", "_WAIT_CACHE", "_WAIT_COORD"),  # The client's metadata is stale.
+    "_NOENT",  # A request for offsets has found no leader for any of its partitions.
     *("_PURGE_QUEUE", "_PURGE_INFLIGHT", "_DESTROY", "_DESTROY_BROKER"),  # The client gives up a request or a connection.
     *("REBALANCE_IN_PROGRESS", "ILLEGAL_GENERATION", "UNKNOWN_MEMBER_ID", "STALE_MEMBER_EPOCH", "FENCED_MEMBER_EPOCH"),
     *("_ASSIGNMENT_LOST", "_MAX_POLL_EXCEEDED"),
