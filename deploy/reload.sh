@@ -44,9 +44,11 @@ require_own_board() {
     if echo "$running" | grep '^BOARD_COMPOSE_ADDRESS=' | grep -Evq '=(127\.|\[?::1)'; then
         refuse "other machines can reach the running board"
     fi
-    # Staff can choose the mode on a page. On a new board the query fails, because there is no such table yet.
+    # Staff can choose the mode on a page. A new board has no database yet, and PostgreSQL would log an error for the query.
     docker compose up --build --wait --no-recreate postgres
-    mode=$(docker compose exec -T postgres psql -U board -At -c 'SELECT mode FROM site' web </dev/null 2>/dev/null || true)
+    has_database="psql -U board -At -c 'SELECT datname FROM pg_database' postgres | grep -qx web"
+    read_mode="psql -U board -At -c 'SELECT mode FROM site' web"
+    mode=$(docker compose exec -T postgres sh -c "$has_database && $read_mode" </dev/null 2>/dev/null || true)
     if [ "$mode" = club ]; then
         refuse "staff have made this a club's board"
     fi
