@@ -14,6 +14,7 @@ _TIMEOUTS = (
     r"\b(Read|Connect)?TimeoutError\b",  # Python and urllib3
     r"[Tt]imed out|_TIMED_OUT|within the time-out",  # librdkafka and sockets
     r"database is locked",  # SQLite has waited for its lock.
+    r"no database connection within",  # PostgreSQL's pool; a refused connection has a warning of its own.
     r"no (answer|response) in time|did not respond (in time|within)|has not answered (within|for)|no thread was free",
     r"does not answer within|(is|are) slow to|the (leader|coordinator) of \S+ does not answer",
     r"Stopping before the brokers have confirmed every task|did not stop within",
