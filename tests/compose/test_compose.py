@@ -367,10 +367,12 @@ def test_posts_are_accepted_while_all_brokers_are_down(project: Project, board: 
     project.run("kill", *BROKERS)
     article_id = board.post("브로커 없이")["id"]
     board.like(article_id, 1)
+    board.comment(article_id)  # An idle relay would log this outage only with its next event, in a later test.
     assert not is_projected(board, article_id)
     project.run("up", "--wait", "--no-deps", *BROKERS)
     wait_until(lambda: is_projected(board, article_id), "the post in the projection", 120)
     wait_until(lambda: board.made("read-view", "GET", f"articles/{article_id}")["like_count"] == 1, "the like", 120)
+    wait_until(lambda: board.made("read-view", "GET", f"articles/{article_id}")["comment_count"] == 1, "the comment", 120)
 
 
 def test_data_survives_down_and_up_including_a_database_without_its_own_role(project: Project, board: RunningBoard) -> None:

@@ -39,6 +39,7 @@ def expect_broker_outage() -> None:
     expect("broker*", r"fencing broker \d+: its connections have ended|^WARNING resuming .* from the most")
     expect("broker*", r"is already registered; waiting|broker epoch \d+ is stale|truncated \d+ bytes after offset")
     expect("*", r"Connect to \S+ failed|Disconnected|brokers are down")
+    expect("*", r"Failed to resolve 'broker-")  # Under Compose, the name of a stopped container is unknown.
     # redis-py has a full stop before these words.
     expect("*", r"(?<!\. )(Connection refused|Connection reset by peer|Broken pipe|Connect call failed)")
     expect("*", _kafka_outages())
