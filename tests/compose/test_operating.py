@@ -12,9 +12,10 @@ import zipfile
 from functools import partial
 from pathlib import Path
 
+import log_guard
 import pytest
 import requests
-from expected_outages import expect_lost_data, expect_service_outage
+from expected_outages import expect_drill, expect_lost_data, expect_service_outage
 from waiting import TIMEOUT_SECONDS, wait_until
 
 from .conftest import BROKERS, COMMAND_TIMEOUT_SECONDS, Project
@@ -70,7 +71,8 @@ def test_a_proxy_on_the_host_is_trusted(project: Project, monkeypatch: pytest.Mo
         urls, proxied = project.addresses().urls, {"Host": "board.example.org", "X-Forwarded-Proto": "https"}
         page = requests.get(f"{urls['web']}/login", headers=proxied, allow_redirects=False, timeout=TIMEOUT_SECONDS)
         assert (page.status_code, "Secure" in page.headers["Set-Cookie"]) == (200, True)
-        assert requests.get(f"{urls['web']}/console", headers=proxied, timeout=TIMEOUT_SECONDS).status_code == 404
+        console = requests.get(f"{urls['web']}/console", headers=proxied, allow_redirects=False, timeout=TIMEOUT_SECONDS)
+        assert console.headers["Location"].startswith("/login")  # A closed board sends guests there from every page.
         assert requests.get(f"{urls['article']}/v1/boards", headers=proxied, timeout=TIMEOUT_SECONDS).status_code == 401
         assert "https://board.example.org/signup?" in project.board("invite")
     finally:
@@ -146,6 +148,8 @@ def test_club_moves_to_another_project_in_one_command(project: Project) -> None:
 
 
 def test_board_switched_to_secure_mode_stays_secured(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    expect_drill()
+    log_guard.expect("broker*", "denied WRITE on TOPIC 'article-topic' to 'User:popular'")
     board = project.addresses()
     assert project.inside("valkey", "valkey-cli", "PING") == "PONG"
     article_id = board.post()["id"]
