@@ -2,6 +2,7 @@
 
 import errno
 import io
+import math
 import os
 import queue
 import select
@@ -11,7 +12,9 @@ from contextlib import suppress
 from typing import Any
 
 READ_BYTES = 64 << 10
-POLL_S = 0.1  # On Windows, Python handles Ctrl-C only between waits.
+# Python runs a signal's handler only between waits. A signal that arrives just before a wait does not interrupt it, and on
+# Windows none does. So no single wait is longer than this.
+POLL_S = 0.1
 STD_INPUT_HANDLE = -10
 
 
@@ -30,14 +33,20 @@ class Input:
 
     def read(self, timeout_s: float | None) -> bytes | None:
         """Return the next bytes, b"" at the end of the input, or None after the timeout (None waits indefinitely)."""
-        if sys.platform != "win32":
-            return os.read(self._descriptor, READ_BYTES) if select.select([self._descriptor], [], [], timeout_s)[0] else None
-        else:  # noqa: RET505 - mypy skips only a branch for another platform
-            while True:
-                with suppress(queue.Empty):
-                    return self._chunks.get(timeout=POLL_S if timeout_s is None else min(timeout_s, POLL_S))
-                if timeout_s is not None and (timeout_s := timeout_s - POLL_S) <= 0:
-                    return None
+        left_s = math.inf if timeout_s is None else timeout_s
+        while True:
+            data = self._wait(min(left_s, POLL_S))
+            left_s -= POLL_S
+            if data is not None or left_s <= 0:
+                return data
+
+    def _wait(self, timeout_s: float) -> bytes | None:
+        if sys.platform == "win32":
+            with suppress(queue.Empty):
+                return self._chunks.get(timeout=timeout_s)
+        elif select.select([self._descriptor], [], [], timeout_s)[0]:
+            return os.read(self._descriptor, READ_BYTES)
+        return None
 
     def _read_ahead(self, descriptor: int) -> None:
         # Unlike `os.read`, a file object reads a console as UTF-8, whatever its code page.

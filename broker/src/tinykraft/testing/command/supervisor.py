@@ -74,12 +74,14 @@ def supervise(start: Start, *, watch_stdin: bool) -> int:
     for number in SIGNALS:
         signal.signal(number, lambda number, _: end(f"it got {signal.Signals(number).name}"))
     signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
+    inputs = [STDIN] if watch_stdin and not only_start else []
     with supervisor_socket:
-        while watch_stdin and not only_start and not reasons:
-            readable, _, _ = select.select([STDIN, supervisor_socket.fileno()], [], [])
-            if readable != [STDIN]:  # The supervisor has ended.
+        while not reasons:
+            # A signal that arrives just before this call does not interrupt it, so its handler runs after the timeout.
+            readable, _, _ = select.select([*inputs, supervisor_socket.fileno()], [], [], POLL_S)
+            if supervisor_socket.fileno() in readable:  # The supervisor has ended.
                 break
-            if _stdin_has_ended():
+            if readable and _stdin_has_ended():
                 end("its standard input was closed")
         if os.waitpid(pid, 0)[1]:  # The supervisor's exit status is not 0.
             return 1

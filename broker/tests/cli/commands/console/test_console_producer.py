@@ -3,6 +3,7 @@
 `get-offsets` prints `topic:partition:end offset`. The Korean words (one, two, three) are only samples of non-ASCII text.
 """
 
+import _thread
 import os
 import signal
 import subprocess
@@ -15,6 +16,7 @@ from interrupting import OWN_CONSOLE, interrupt
 from tinykraft.cli.client.sender import SenderSettings
 from tinykraft.cli.commands.console.console_producer import Lines, sender_settings
 from tinykraft.cli.failures import UsageError
+from tinykraft.cli.options import EndedBySignal, ending_by_signal
 from tinykraft.testing import BrokerThread
 
 from ...conftest import Fresh, MakeTopic, Run
@@ -77,6 +79,27 @@ def test_reading_a_line_times_out_and_keeps_the_partial_line() -> None:
     os.close(writing)
     assert lines.read(10) is None
     os.close(reading)
+
+
+def test_a_signal_that_does_not_interrupt_the_wait_for_input_is_still_handled() -> None:
+    reading, writing = os.pipe()
+    is_input_late = threading.Event()
+
+    def end_the_wait() -> None:
+        is_input_late.set()
+        os.write(writing, b"late\n")
+
+    # Like a signal just before a system call, `interrupt_main` only schedules the handler.
+    timers = [threading.Timer(0.2, _thread.interrupt_main, [signal.SIGTERM]), threading.Timer(30, end_the_wait)]
+    with ending_by_signal(), pytest.raises(EndedBySignal):  # noqa: PT012 - the signal may come before the wait has begun
+        for timer in timers:
+            timer.start()
+        Lines(reading).read(None)
+    for timer in timers:
+        timer.cancel()
+    os.close(writing)
+    os.close(reading)
+    assert not is_input_late.is_set()
 
 
 # The command.
