@@ -202,7 +202,8 @@ class Post(Text):
         return {"like_count": likers, "comment_count": commenters, "viewer_count": self.viewer_count, "score": score}
 
     def view(self, viewer: Person | str) -> None:
-        if not (self.is_hidden or viewer is self.writer or viewer in self.known_viewers):
+        # Viewers are counted only in a post's first 30 days, and every imported post is older.
+        if not (self.is_hidden or self.is_imported or viewer is self.writer or viewer in self.known_viewers):
             self.known_viewers.add(viewer)
             self.viewer_count += 1
 
