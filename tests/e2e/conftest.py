@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
+import log_guard
 import pytest
 from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS
@@ -59,6 +60,8 @@ def apache_kafka_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Emb
         except PeerMissing as missing:
             pytest.skip(str(missing))
         directory = tmp_path_factory.mktemp("board")
+        # Apache Kafka creates its share state topic when the first member joins, which is slow on a busy machine.
+        log_guard.expect("*", "the group gives out no partition")
         yield stack.enter_context(embedded_board(directory, external_broker=kafka.bootstrap_servers))
 
 

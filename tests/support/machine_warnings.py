@@ -23,7 +23,7 @@ _TIMEOUTS = (
 # A worker or a broker has not yet done what another process waits for.
 _LAG = (
     r"mail waits for the notification worker|has not examined the log yet|there is no snapshot|try again soon",
-    r"Coordinator load in progress|the group gives out no partition",
+    r"Coordinator load in progress",
 )
 # A process has missed its heartbeats or the renewal of a lease, and so its partitions or its role have gone to another.
 _EXPIRED_SESSIONS = (
