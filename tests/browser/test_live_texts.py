@@ -79,7 +79,6 @@ def expect_gone(pages: list[Page], text: str) -> None:
         expect(page).not_to_have_title(re.compile(text))
 
 
-@pytest.mark.ci
 def test_open_pages_follow_a_post_until_it_leaves_the_lists(scene: Scene) -> None:
     home, post = (scene.tab(scene.commenter, path, scene.title) for path in ("/", f"/a/{scene.id}"))
     post.get_by_label("Your comment").fill("still typing")

@@ -76,7 +76,6 @@ def test_a_link_that_is_scrolled_under_the_header_is_no_violation(visitor: NewVi
     assert page.evaluate("scrollY") == scrolled
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize(("name", "most"), [("list", LIST_BYTES_MAX), ("post", ARTICLE_BYTES_MAX)])
 def test_first_visit_stays_within_the_request_and_byte_budget(visitor: NewVisitor, name: str, most: int) -> None:
     path = visitor().paths()[name]

@@ -99,6 +99,7 @@ def test_user_can_write_and_read_allowed_topics_until_the_acls_are_removed(broke
         consumer.close()
 
 
+@pytest.mark.full
 def test_transaction_needs_an_acl_on_its_id_but_none_on_the_cluster(broker: Guarded) -> None:
     broker.create("ledger")
     broker.grant(allow("bob", "WRITE", "TOPIC", "ledger"), allow("bob", "WRITE", "TRANSACTIONAL_ID", "bob-"))

@@ -196,6 +196,7 @@ def retaining(request: pytest.FixtureRequest) -> Iterator[Raw]:
         yield connection
 
 
+@pytest.mark.full
 def test_retention_keeps_a_new_record_under_an_old_header(retaining: Raw, now: int) -> None:
     retaining.ask(MetadataRequest(topics=[MetadataRequestTopic(name="t")], allow_auto_topic_creation=True))
     eventually(lambda: all(result[0] == "NONE" for result in list_offsets(retaining, "t", -1, -1, -1)))

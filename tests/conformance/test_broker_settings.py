@@ -84,6 +84,7 @@ def test_every_setting_has_kafkas_type_flags_and_nullability(raw: Raw) -> None:
             assert (entry.value is None) == (entry.synonyms == []) == bool(null), name
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("broker", [BROKER_1, ALL_BROKERS], ids=["one broker", "all brokers"])
 def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, target: Target, broker: str) -> None:
     current, values, shown = describe(raw, BROKER_1), {}, {}

@@ -98,6 +98,7 @@ def test_topics_tool_matches_kafkas(target: Target) -> None:
     assert both("topics", target, "--describe", "--topic", name, "--if-exists") == []
 
 
+@pytest.mark.full
 def test_topics_tool_creates_a_topic_with_a_replica_assignment(target: Target) -> None:
     name = target.fresh("cli-assigned")
     output(ours("topics", target, "--create", "--topic", name, "--replica-assignment", "1,1"))
@@ -119,6 +120,7 @@ def test_get_offsets_tool_matches_kafkas(target: Target, make_topic: MakeTopic) 
     assert "Could not match any topic-partitions" in nothing.stderr
 
 
+@pytest.mark.full
 def test_delete_records_tool_matches_kafkas(target: Target, make_topic: MakeTopic, tmp_path: Path) -> None:
     topic, file = make_topic(), tmp_path / "offsets.json"
     send(target, topic, [b"x"] * 7)
@@ -245,6 +247,7 @@ def test_console_consumers_and_group_tools_support_the_consumer_protocol(target:
     assert "successful" in output(ours("consumer-groups", target, "--delete", "--group", name))[0]
 
 
+@pytest.mark.full
 def test_group_tools_describe_a_group_with_members_of_both_protocols(target: Target, group: Group) -> None:
     """`group` makes scripted members with the client id "raw".
 

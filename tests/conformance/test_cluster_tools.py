@@ -105,6 +105,7 @@ def asked(name: str, *arguments: str) -> list[str]:
     return output(tool(name, *arguments))
 
 
+@pytest.mark.full
 def test_topics_tool_describes_replicated_partitions(three: Three) -> None:
     topic, *partitions = three.describe()
     assert topic.split() == [
@@ -204,6 +205,7 @@ def test_configs_tool_changes_topic_settings(three: Three) -> None:
     eventually(lambda: output(theirs("configs", three, "--describe", *entity)) == [f"Dynamic configs for topic {TOPIC} are:"])
 
 
+@pytest.mark.full
 def test_configs_tool_changes_broker_settings(three: Three) -> None:
     single, every = ("--entity-type", "brokers", "--entity-name", "2"), ("--entity-type", "brokers", "--entity-default")
     minimum = "min.insync.replicas=2 sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:min.insync.replicas=2}"

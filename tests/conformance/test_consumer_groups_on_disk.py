@@ -58,6 +58,7 @@ def data(request: pytest.FixtureRequest, kafka_jars: str, tmp_path_factory: pyte
         yield broker.data if is_ours else broker.data_directory()
 
 
+@pytest.mark.full
 def test_data_directory_passes_dump_log(data: Path) -> None:
     assert dump_log_problems(data) == []
 

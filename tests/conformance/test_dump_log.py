@@ -82,6 +82,7 @@ def expected_counts() -> dict[tuple[str, int], int]:
     return {("alpha", 0): RECORDS, **{(f"codec-{codec}", 0): 1 for codec in CODECS}}
 
 
+@pytest.mark.full
 def test_directory_written_by_apache_kafka_has_no_problems(kafkas: Path) -> None:
     assert len(list((kafkas / PARTITION).glob("*.log"))) > 2
     assert dump_log_problems(kafkas) == []
@@ -103,6 +104,7 @@ def test_directory_of_our_killed_broker_has_no_problems(kafka_jars: str, tmp_pat
     assert expected_counts().items() <= record_counts(broker.data).items()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("maker", ["kafkas", "ours"])
 def test_records_are_counted(maker: str, request: pytest.FixtureRequest) -> None:
     counts = record_counts(request.getfixturevalue(maker))

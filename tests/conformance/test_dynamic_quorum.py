@@ -93,6 +93,7 @@ def check_refusals(node: Node) -> None:
         assert response.topics[0].partitions[0].error_code == ErrorCode.INVALID_VOTER_KEY
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("kafka_jars")
 @pytest.mark.parametrize("kinds", soak_after(1, ["ours-ours", "apache_kafka-ours", "ours-apache_kafka"]))
 def test_a_new_controller_replaces_the_first(tmp_path: Path, capsys: pytest.CaptureFixture[str], kinds: str) -> None:

@@ -49,6 +49,7 @@ def wait_for(target: Target, feature: str, level: int | str) -> None:
     wait_until(lambda: any(map(row.match, lines(ours("features", target, "describe").stdout))), f"{feature} {level}")
 
 
+@pytest.mark.full
 def test_feature_levels_can_be_downgraded_and_upgraded(own_broker: Target) -> None:
     row = "Feature: transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 2 Epoch:"
     assert row in both_tools(own_broker, "describe")

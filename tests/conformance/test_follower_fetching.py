@@ -35,6 +35,7 @@ def servers(request: pytest.FixtureRequest) -> Iterator[str]:
         yield cluster.bootstrap_servers
 
 
+@pytest.mark.full
 def test_consumer_fetches_from_its_rack_while_the_rack_has_a_replica(servers: str) -> None:
     client = {"bootstrap.servers": servers, "log_level": 0}
     admin, producer = AdminClient(client), Producer(client | {"enable.idempotence": True})

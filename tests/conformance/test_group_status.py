@@ -238,6 +238,7 @@ def has_coordinator(consumer):
     return True
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", soak_after(1, ["ours", "apache_kafka"]))
 def test_user_with_few_rights_gets_a_snapshot_that_names_what_was_denied(name, tmp_path):
     with guarded(name) as broker:

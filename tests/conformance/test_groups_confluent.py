@@ -181,6 +181,7 @@ def in_a_process(target: Target, group: str, topic: str, **config: object) -> It
         member.kill()
 
 
+@pytest.mark.full
 def test_the_partitions_of_a_killed_member_move(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
     with joined(target, group, topic) as alive:
@@ -205,6 +206,7 @@ def test_killed_static_member_rejoins_without_a_rebalance(target: Target, make_t
             assert len(alive.assigned) == assigned
 
 
+@pytest.mark.full
 def test_member_that_exceeds_max_poll_interval_is_removed_and_rejoins(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
     with (
@@ -280,6 +282,7 @@ def test_auto_commit_stores_the_position(target: Target, make_topic: MakeTopic) 
         assert member.consumer.committed([TopicPartition(topic, 0)], timeout=TIMEOUT_SECONDS)[0].offset == 10
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("reset", "first"), [("earliest", b"0"), ("latest", b"late")])
 def test_group_without_offsets_starts_at_auto_offset_reset(
     target: Target, make_topic: MakeTopic, reset: str, first: bytes

@@ -90,6 +90,7 @@ def send(target: Target, topic: str, count: int) -> None:
     producer.close()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "assignor", [RangePartitionAssignor, RoundRobinPartitionAssignor, StickyPartitionAssignor], ids=lambda assignor: assignor.name
 )
@@ -107,6 +108,7 @@ def test_partitions_are_rebalanced_when_members_join_and_leave(target: Target, m
         eventually(lambda: first.assignment == everything)
 
 
+@pytest.mark.full
 def test_members_with_different_subscriptions_share_a_group(target: Target, make_topic: MakeTopic) -> None:
     first_topic, second_topic, group = make_topic(2), make_topic(2), target.fresh("group")
     with joined(target, group, first_topic) as first, joined(target, group, second_topic) as second:
@@ -118,6 +120,7 @@ def test_members_with_different_subscriptions_share_a_group(target: Target, make
         )
 
 
+@pytest.mark.full
 def test_static_member_rejoins_without_a_rebalance(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
     with joined(target, group, topic, group_instance_id="one") as first:
@@ -163,6 +166,7 @@ def test_commit_and_seek_set_the_position(target: Target, make_topic: MakeTopic)
     consumer.close()
 
 
+@pytest.mark.full
 def test_admin_client_lists_describes_and_deletes_groups(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), target.fresh("group")
     admin = KafkaAdminClient(bootstrap_servers=target.bootstrap_servers)

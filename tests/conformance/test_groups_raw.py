@@ -372,6 +372,7 @@ def test_pending_member_can_leave_before_it_has_joined(member: NewMember, target
     assert alice.raw.ask(alice.request()).error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
+@pytest.mark.full
 def test_silent_member_is_removed_after_its_session_timeout(member: NewMember) -> None:
     alice, bob = member(), member()
     make_stable(alice, bob)
@@ -384,6 +385,7 @@ def test_silent_member_is_removed_after_its_session_timeout(member: NewMember) -
     assert [found.member_id for found in alice.join().members] == [alice.member_id]
 
 
+@pytest.mark.full
 def test_member_that_does_not_rejoin_is_removed_after_the_rebalance_timeout(member: NewMember) -> None:
     alice, bob = member(), member()
     make_stable(alice, bob)

@@ -105,6 +105,7 @@ def test_offsets_and_static_members_survive_a_restart_of_broker_and_member(broke
     again.close()
 
 
+@pytest.mark.full
 def test_deleted_group_stays_deleted_after_a_restart(broker: BrokerProcess) -> None:
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "simple", "enable.auto.commit": False}
     simple = Consumer(settings)

@@ -29,6 +29,7 @@ def logged(broker: BrokerProcess, words: str) -> int:
     return broker.log_path.read_text().count(words)
 
 
+@pytest.mark.full
 def test_consumer_protocol_fails_when_it_is_switched_off(broker: BrokerProcess) -> None:
     consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "g", "group.protocol": "consumer"})
     try:

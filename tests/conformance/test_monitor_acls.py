@@ -51,6 +51,7 @@ def wait_for_readers(broker: Guarded, tmp_path: Path, count: int, consumers: lis
     wait_until(are_reading, "the assignments", timeout_seconds=300)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["ours", pytest.param("apache_kafka", marks=pytest.mark.full)])
 def test_group_that_reads_a_hidden_topic_is_not_healthy(name, tmp_path):
     with guarded(name) as broker, ExitStack() as cleanup:

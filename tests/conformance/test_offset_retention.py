@@ -33,6 +33,7 @@ def groups_with_offsets(raw: Raw, groups: list[str]) -> set[str]:
     return {group.group_id for group in raw.ask(request, 9).groups if group.topics}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("version", [2, 3, 4])
 def test_only_the_retention_time_minus_1_means_the_brokers(target: Target, make_topic: Callable[..., str], version: int) -> None:
     topic = make_topic()

@@ -167,6 +167,7 @@ def plan_file(directory: Path, topic: str, replicas: list[int]) -> tuple[str, st
 # Raw requests.
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("version", [0, 1])
 def test_invalid_reassignments_are_rejected(three: Three, version: int) -> None:
     topic, manual = three.create("1:2"), "The manual partition assignment includes"

@@ -246,6 +246,7 @@ def test_kafka_python_and_aiokafka_log_in(secured: Secured, mechanism: str) -> N
     assert asyncio.run(send()) == 1
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("kafka_jars")
 @pytest.mark.parametrize("mechanism", soak_after(1, reversed(BY_PASSWORD)))
 def test_kafka_configs_makes_a_user_over_sasl_ssl(secured: Secured, tmp_path: Path, mechanism: str) -> None:
@@ -419,6 +420,7 @@ def test_java_client_logs_in_with_an_unsigned_token(secured: Secured, tmp_path: 
     assert "Created topic java-unsigned." in done.stdout, done.stdout + done.stderr
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("listener", "claims", "error"),
     [

@@ -118,6 +118,7 @@ def test_data_directory_passes_dump_log(data: Path) -> None:
     assert dump_log_problems(data) == []
 
 
+@pytest.mark.full
 def test_share_state_topic_has_the_expected_records(data: Path) -> None:
     text = dumped(data, "__share_group_state-0/*.log", "--share-group-state-decoder")
     # Record type 0 is a snapshot, and 1 an update.

@@ -77,6 +77,7 @@ def records(text: str) -> list[tuple[Any, Any]]:
     return [(json.loads(key), json.loads(value)) for key, value in re.findall(r" key: (\{.*\}) payload: (\{.*\})$", text, re.M)]
 
 
+@pytest.mark.full
 def test_data_directory_passes_dump_log(data: Path) -> None:
     assert dump_log_problems(data) == []
 

@@ -31,6 +31,7 @@ def rows(table: str) -> set[tuple[str, ...]]:
     return {tuple(words[:6]) for words in lines if words and words[0] in GROUPS}
 
 
+@pytest.mark.full
 def test_kafkas_own_tool_shows_the_same_offsets(quiet_board: EmbeddedBoard) -> None:
     """`consumer-groups --describe --all-groups` of Apache Kafka beside `./board groups`."""
     try:

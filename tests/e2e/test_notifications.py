@@ -95,6 +95,7 @@ def test_comment_appears_in_the_badge_and_the_list_which_links_to_it(own_board: 
     assert (len(exported["notifications"]), exported["mutes"]) == (4, [{"article_id": muted}])
 
 
+@pytest.mark.full
 def test_an_app_reads_a_thread_marks_it_and_blocks_at_either_port(own_board: EmbeddedBoard) -> None:
     minji, jun = Member(own_board), Member(own_board)
     post = jun.post(f"@{minji.name}")

@@ -34,6 +34,7 @@ def post(board: RunningBoard, picture: dict[str, Any], by: int = AUTHOR) -> str:
     return str(board.made("article", "POST", "articles", body, by=by)["id"])
 
 
+@pytest.mark.full
 def test_pictures_in_api_posts_and_comments_are_served_until_hidden(board: RunningBoard) -> None:
     in_post, in_comment = upload(board), upload(board)
     post(board, in_post, by=AUTHOR + 1)  # Another user's post does not publish the picture.

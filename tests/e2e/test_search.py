@@ -12,6 +12,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.ci
 
 
+@pytest.mark.full
 def test_a_stopped_worker_shows_nothing_deleted_and_misses_nothing(own_board: EmbeddedBoard) -> None:
     board, word = own_board, f"w{secrets.token_hex(6)}"
 

@@ -22,6 +22,7 @@ def newest_counts(consumer: Consumer, post_id: str, counts: list[int]) -> list[i
     return counts
 
 
+@pytest.mark.full
 def test_the_author_is_no_viewer_and_a_networks_guests_are_one(own_board: EmbeddedBoard) -> None:
     web, counts = own_board.urls["web"], []
 

@@ -346,7 +346,7 @@ def test_enabling_unclean_elections_elects_a_leader_at_once() -> None:
     assert (node.partition("t").leader, node.partition("t").isr, node.partition("t").leader_recovery_state) == (1, (1,), 1)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_unclean_election_is_retried_after_a_full_disk() -> None:
     """The setting that allows the election still fits on the disk, but the election's record does not."""
     waited = 0
@@ -427,7 +427,7 @@ def test_former_controller_does_not_expire_sessions() -> None:
     assert second.fenced() == first.fenced() == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_reelected_controller_starts_from_the_committed_state() -> None:
     quorum = Controllers()
     quorum.start()

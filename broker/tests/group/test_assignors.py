@@ -59,7 +59,7 @@ def test_every_subscribed_partition_goes_to_one_of_its_subscribers(name, group):
     assert all(result[member_id].keys() <= members[member_id].topics and all(result[member_id].values()) for member_id in members)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("name", ASSIGNORS)
 @settings(max_examples=40)
 @given(groups())
@@ -87,7 +87,7 @@ def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(gr
             assert loads[giver] - loads[taker] <= 1 or not result[giver].keys() & members[taker].topics
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @settings(max_examples=40)
 @given(groups(alike=True))
 def test_uniform_moves_as_few_as_possible_between_equal_subscriptions(group):

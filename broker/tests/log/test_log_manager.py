@@ -472,7 +472,7 @@ def test_high_watermarks_survive_a_restart() -> None:
     assert node.start().high_watermarks == {("t", 0): 17}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_thousand_partitions_need_few_files() -> None:
     node = Node()
     logs = node.start()

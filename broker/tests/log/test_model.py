@@ -203,7 +203,7 @@ def test_data_removed_by_a_recovery_does_not_return_after_a_power_cut() -> None:
         model.check()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_producer_snapshot_of_lost_batches_is_not_used() -> None:
     """After a power cut, different batches reach the snapshot's offset again."""
     for seed in range(300):

@@ -286,7 +286,7 @@ def falsify_last_entry(disk: Disk, name: str) -> None:
 DAMAGES = (damage_nothing, remove, shorten, drop_entry, empty, zeros, preallocated, falsify_last_entry)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("clean", [True, False], ids=["clean", "killed"])
 @pytest.mark.parametrize("suffix", [".index", ".timeindex"])
 @pytest.mark.parametrize("damage", DAMAGES)

@@ -75,7 +75,7 @@ def test_copies_and_their_clients_never_reach_the_original(
     assert machines.produce() is ErrorCode.NONE
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("directory", ["/copy", "/data"])
 @pytest.mark.parametrize("quorum", [voters(b=IDS), voters(b=(1, 3), c=(2,)), voters(b=(1,), c=(2, 3))])
 def test_a_copy_does_not_join_the_quorum_of_the_original(machines: Machines, quorum: str, directory: str) -> None:

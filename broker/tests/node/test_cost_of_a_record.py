@@ -124,7 +124,7 @@ def usual_cost(replicas: tuple[int, ...]) -> Cost:
     return sorted(costs, key=lambda cost: cost.calls.total())[RECORDS // 2]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.usefixtures("each_form")
 @pytest.mark.parametrize(
     ("replicas", "calls_max", "functions_max", "appends", "reads", "writes", "turns"),

@@ -40,6 +40,7 @@ def test_isolated_broker_keeps_naming_leaders_that_it_cannot_reach(machines: Mac
         machines.run(500)
 
 
+@pytest.mark.full
 def test_a_broker_that_reaches_one_other_node_names_coordinators(machines: Machines) -> None:
     cut_off(machines, 1, 2)
     assert isinstance(machines.ask(1, FIND), FindCoordinatorResponse)

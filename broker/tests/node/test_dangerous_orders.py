@@ -159,7 +159,7 @@ def test_partition_fails_over_when_its_leader_was_the_active_controller(machines
 # Stopped before anything was opened.
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
 def test_stop_before_the_logs_were_opened_keeps_them_marked_for_recovery(machines: Machines, mode: str) -> None:
     """Without a quorum the node opens no logs, so the next start must still check them."""

@@ -100,7 +100,7 @@ def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Mach
     assert machines[2].broker.config.changed_by({"ssl.client.auth": "required"}).value("ssl.client.auth") == "none"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("settings", "code"),
     [
@@ -125,7 +125,7 @@ def test_accepted_settings_are_described_and_rejected_ones_are_not_stored(
         assert machines[1].broker.metadata.image.config(BROKER_RESOURCE, "1") == {}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_strict_broker_applies_kafkas_further_limits_to_changes() -> None:
     machines = Machines(request_strict_enable="true")
     machines.start()

@@ -154,7 +154,7 @@ def test_dynamic_broker_setting_turns_fsync_off_for_existing_topics(machines: Ma
     assert unflushed(machines) == [1, 1, 1]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_recovery_point_is_checkpointed_although_no_log_waits_for_the_periodic_flush(machines: Machines) -> None:
     """Otherwise a start after a crash would check every log from its beginning."""
     machines.run(70_000)  # More than log.flush.offset.checkpoint.interval.ms.

@@ -204,6 +204,7 @@ def test_a_broker_that_cannot_store_metadata_is_fenced_unless_a_partition_needs_
     cluster.wait_until_in_sync()
 
 
+@pytest.mark.full
 def test_the_reserve_grows_with_the_stored_records(cluster: Moving, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tinykraft.log.disk_reserve.RESERVE_SHARE", 1)  # Make the reserve as large as the stored records.
     cluster.create("big", (2,))

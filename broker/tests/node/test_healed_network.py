@@ -17,7 +17,7 @@ def fenced(machines: Machines) -> set[int]:
     return {node_id for image in images for node_id, known in image.brokers.items() if known.fenced}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("connections", ["hang", "end"])
 # All but the first two durations run only in the soak tier.
 @pytest.mark.parametrize("apart_ms", soak_after(2, [1200, 5300, 4000, 6600, 8000]))

@@ -107,7 +107,7 @@ def test_plain_commits_are_compacted_without_waiting_for_the_cleaners_turn(machi
     assert offsets(started(machine)) == {0: COMMITS - 1, 1: 5}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_markers_and_aborted_offsets_are_compacted_too(machine: Machine) -> None:
     broker = started(machine)
     for number in range(COMMITS):

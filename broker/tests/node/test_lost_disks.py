@@ -189,6 +189,7 @@ def test_node_stops_rather_than_truncate_metadata_that_a_restored_voter_lacks(ma
     assert segment_files(machines[1]) == before
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("content", [b"", b"torn", b"\x7f" * 24])
 def test_damaged_committed_offset_file_is_ignored(machines: Machines, content: bytes) -> None:
     machines[1].kill()

@@ -156,6 +156,7 @@ def test_a_write_does_not_wait_long_for_a_follower_that_learns_late_of_its_new_l
     assert cluster.produce(timeout_ms=200) is ErrorCode.NONE
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("settings", "megabytes"),
     [
@@ -203,6 +204,7 @@ def test_a_moved_replica_survives_a_power_cut_right_after_the_move(cluster: Movi
     assert (cluster.partition().replicas, cluster.replica(3).log.log_end_offset) == ((3,), 12)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("replicas", "minimum", "targets"),
     [((1,), 2, [[2]]), ((1,), 3, [[2, 3]]), ((1, 2), 3, [[1, 3]]), ((1,), 2, [[2], [3]])],

@@ -75,7 +75,7 @@ def test_broker_at_its_connection_limit_is_not_fenced(ports: tuple[int, ...], ca
     assert_nobody_is_fenced(machines, caplog)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("lookup_ms", [100, 1000, 30_000])
 def test_slow_dns_fences_no_broker(machines: Machines, lookup_ms: int, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)

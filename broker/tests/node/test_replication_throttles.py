@@ -29,6 +29,7 @@ def throttled(sides: str, *, rate: int = RATE, batch_bytes: int = 5000, batches:
     return cluster
 
 
+@pytest.mark.full
 @on_each_side
 def test_a_move_of_three_seconds_holds_the_rate(sides: str) -> None:
     assert throttled(sides, t=(1,)).move(t=[2]) == pytest.approx(3000, rel=0.1)
@@ -64,6 +65,7 @@ def test_empty_partitions_do_not_wait_for_each_other(sides: str) -> None:
     assert cluster.move(**{name: [2] for name in "abcdef"}) < 300
 
 
+@pytest.mark.full
 @on_each_side
 def test_a_move_ends_under_load_and_no_write_waits_for_it(sides: str) -> None:
     cluster = throttled(sides, t=(1,))
@@ -109,6 +111,7 @@ def test_changing_the_throttle_resumes_a_stalled_move(sides: str, change: str) -
     assert cluster.wait_until_moved("t") < 1000
 
 
+@pytest.mark.full
 @on_each_side
 def test_writes_do_not_wait_for_a_restarted_follower_that_is_throttled(sides: str) -> None:
     cluster = throttled(sides, rate=1, t=(1, 2))

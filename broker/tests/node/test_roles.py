@@ -75,6 +75,7 @@ def test_writes_resume_at_once_after_the_leader_is_killed(shape: str) -> None:
     machines.wait_until_in_sync()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(2, range(4)))
 def test_failover_is_fast_when_leader_and_active_controller_die_together(seed: int) -> None:
     machines = running(shaped("bbbccc", seed))
@@ -92,6 +93,7 @@ def test_each_node_registers_and_reports_only_its_role() -> None:
     assert 'state="observer"' in broker
 
 
+@pytest.mark.full
 def test_brokers_serve_while_the_only_controller_is_away() -> None:
     machines = running(shaped("bbbc"))
     before = machines.partition()

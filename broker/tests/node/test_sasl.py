@@ -244,7 +244,7 @@ def test_a_client_that_does_not_renew_its_session_is_cut_off(machine: Machine) -
     assert broker.acceptor.sasl["PLAINTEXT"].counts["expired_connections_killed"] == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_many_simultaneous_logins_are_checked_a_few_per_turn(machine: Machine) -> None:
     """However many tokens arrive together, a turn of the loop checks few, and then reads the requests of others."""
     broker = machine.start(**SINGLE_NODE)

@@ -123,7 +123,7 @@ def test_late_requests_do_not_undo_newer_state() -> None:
     assert (scene.read().start_offset, scene.read().batches) == (10, [(10, 11, 0, 1), (12, 12, 2, 1)])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_busy_log_stays_short_and_loses_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state_shard, "SPARE_RECORDS_MAX", 20)
     scene = Scene(share_coordinator_snapshot_update_records_per_snapshot="7", offsets_load_buffer_size="5000")

@@ -151,7 +151,7 @@ def test_truncation_is_detected_after_further_leader_changes(restarts: int, writ
     assert queue.work() == list(range(3, 3 + written))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_records_are_delivered_if_a_leader_dies_before_repairing_the_state(monkeypatch: pytest.MonkeyPatch) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=1)
     queue.produce(4)

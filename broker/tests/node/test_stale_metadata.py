@@ -77,6 +77,7 @@ def test_cut_off_replica_keeps_markers_and_tombstones_of_the_offsets_topic() -> 
     assert (markers(stale), tombstones(stale, CONSUMER_OFFSETS)) == ([3], 0)
 
 
+@pytest.mark.full
 def test_cut_off_replica_keeps_tombstones_of_an_ordinary_topic() -> None:
     three, leader, stale = with_topic("t")
     replicas = leader.services.replicas

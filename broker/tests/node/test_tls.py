@@ -136,7 +136,7 @@ def test_nothing_is_carried_in_clear_text(tmp_path: Path) -> None:
     assert {endpoint.security_protocol for node in nodes for endpoint in node.endpoints} == {1}  # 1 is the security protocol SSL.
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_killed_leader_is_replaced_long_before_its_session_ends(cluster: Secured) -> None:
     cluster.create()
     assert cluster.produce() is ErrorCode.NONE
@@ -148,7 +148,7 @@ def test_a_killed_leader_is_replaced_long_before_its_session_ends(cluster: Secur
     cluster.wait_until_in_sync()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -172,7 +172,7 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
     assert not cluster[1].broker.failure_detector.in_doubt(3)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_rejected_clients_are_logged_once_per_reason(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     trusting = {TRUST_STORE: str(cluster.authority.path)}
     # The expected log message, and the client settings that cause it.
@@ -259,7 +259,7 @@ def test_with_sasl_certificates_are_asked_for_only_by_the_listeners_own_setting(
     assert [tls["ssl.client.auth"] for tls in asked] == ["none", "required", "requested", "required"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_changed_key_store_is_reloaded_and_open_connections_stay(cluster: Secured) -> None:
     before = cluster.certificate()
     open_before = [connection for connection in cluster[1].broker.acceptor.connections if connection.client_host == "client"]
@@ -336,7 +336,7 @@ def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate
     assert sum(connection.is_unauthenticated for connection in cluster[1].broker.acceptor.connections) == NEWCOMERS_MAX
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_the_time_for_a_login_begins_with_the_end_of_the_handshake(tmp_path: Path) -> None:
     protocols = "PLAINTEXT:SASL_SSL,CONTROLLER:SSL"
     jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=n password=p user_n=p;"

@@ -317,6 +317,7 @@ def test_truncation_undoes_a_change_and_no_snapshot_has_it() -> None:
     nodes.wait_for_voters(1, 2, 3)
 
 
+@pytest.mark.full
 def test_a_voter_that_missed_the_changes_elects_a_candidate_that_it_does_not_know() -> None:
     nodes = Nodes(1, 2, 3)
     nodes[3].kill()

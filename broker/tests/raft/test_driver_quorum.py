@@ -461,7 +461,7 @@ def test_listener_may_call_the_driver_from_its_callback() -> None:
     assert quorum.leader is leader
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_leader_with_a_full_disk_hands_over_to_another() -> None:
     """The quorum keeps committing, and the old leader catches up once it has space."""
     for seed in range(10):

@@ -43,7 +43,7 @@ def usual_work(user: User) -> int:
     return min(work_of_a_produce(user) for _ in range(5))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_ten_thousand_acls_add_no_work_to_a_request_and_a_new_denial_applies_at_once() -> None:
     with running(**GUARDED) as node:
         node.topic(TOPIC)

@@ -78,7 +78,7 @@ def test_a_cluster_starts_although_its_settings_refuse_our_connections() -> None
         guarded.metadata()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_cluster_reports_its_leaders_isr_and_controller(cluster: Cluster) -> None:
     assert cluster.leader_of("t", 0) in cluster.ids
     assert cluster.isr_of("t", 0) == [1, 2, 3]
@@ -128,7 +128,7 @@ def test_restarted_broker_rejoins_the_isr(cluster: Cluster) -> None:
     assert cluster.isr_of("t", 0) == [1, 2, 3]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_controller_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
     cluster.partition([controller], [node_id for node_id in cluster.ids if node_id != controller])

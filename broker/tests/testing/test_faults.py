@@ -168,7 +168,7 @@ def test_rebalance_fault_revokes_and_reassigns_partitions(broker, faults, topic,
         assert consumer.assignment() == [TopicPartition(topic, 0)]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_classic_member_of_a_consumer_group_rebalances(broker, faults, topic) -> None:
     """The group uses the KIP-848 protocol, because `other` created it, and the second member uses the classic protocol."""
     group, assignments = secrets.token_hex(4), []

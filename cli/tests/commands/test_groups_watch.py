@@ -79,12 +79,14 @@ def test_json_has_status_and_rates(run):
     assert (group["lag"], group["progress"]["status"], group["progress"]["produced_per_second"]) == (3, "no_members", 0)
 
 
+@pytest.mark.full
 def test_watch_prints_each_poll(run):
     rows = [line.split()[1:] for line in run("--watch").splitlines() if line.startswith(MARKUP)]
     assert rows == [["no", "members", "0", "-", "-", "3", "█"], ["no", "members", "0", "0.0", "0.0", "3", "██"]]
     assert [len(json.loads(line)["items"]) for line in run("--watch", "--json").splitlines()] == [2, 2]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("options", [[], ["--json"], ["--watch"], ["--check", "--seconds", "1"]])
 def test_ignored_group_of_the_board_is_in_no_output(run, options):
     output = run("--ignore", ".*smile.*", *options)

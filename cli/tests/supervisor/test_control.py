@@ -180,7 +180,7 @@ def test_invalid_request_gets_400_that_names_the_field(board: Supervised) -> Non
         assert expected in body["title"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_other_methods_get_405_and_other_paths_404(board: Supervised) -> None:
     assert ask(board, "DELETE")[0] == 405
     token = board.layout.paths.control_token_file.read_text()

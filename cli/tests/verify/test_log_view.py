@@ -106,7 +106,7 @@ def test_the_topics_are_read_from_the_beginning_to_their_end() -> None:
         assert groups.valid == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_reading_ends_at_a_trailing_transaction_marker() -> None:
     with BrokerThread({"transaction.state.log.num.partitions": "1"}) as broker:
         create_topics(broker.bootstrap_servers, lambda: None)

@@ -135,7 +135,7 @@ def test_number_of_requests_does_not_grow_with_partitions_and_groups(
 
 
 @pytest.mark.parametrize("leads", [False, True], ids=["follower", "controller"])
-@pytest.mark.ci
+@pytest.mark.full
 def test_other_brokers_are_shown_while_one_hangs(kafka_cluster: Brokers, leads: bool) -> None:
     """This also holds if the hanging broker is the controller, to which the others forward the quorum query."""
     before = snapshot_of(kafka_cluster.bootstrap_servers)

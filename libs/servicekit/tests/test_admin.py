@@ -23,6 +23,7 @@ def test_the_pages_work() -> None:
     assert "Ran 0 tests" not in result.stderr
 
 
+@pytest.mark.full
 def test_a_project_without_the_admin_does_not_import_it() -> None:
     code = "import sys, servicekit.inbox.letters, servicekit.inbox.letter_watch; print('django.contrib.admin' in sys.modules)"
     result = django("shell", "-v0", "-c", code)

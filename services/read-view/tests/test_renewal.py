@@ -47,7 +47,7 @@ def test_old_format_is_served_with_the_fields_that_it_has(client: Redis, store, 
     assert web.get("/v1/comparison").status_code == 404
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_old_format_receives_events_until_it_is_rebuilt(
     client: Redis, store, settings, bootstrap_servers: str, publish, no_owner
 ) -> None:

@@ -43,7 +43,7 @@ def dead_letter_count(bootstrap_servers: str) -> int:
         consumer.close()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_dead_letter_can_be_replayed_once_its_document_is_repaired(
     client, store, settings, bootstrap_servers: str, publish, staff: Client
 ) -> None:

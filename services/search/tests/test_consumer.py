@@ -97,6 +97,7 @@ def test_consumer_reads_from_the_beginning_and_continues_after_a_rebuild(index: 
     assert not [name for name in connection.introspection.table_names() if name.startswith(("next_", "former_"))]
 
 
+@pytest.mark.full
 @either_database
 def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index: Index, publish: Publish, monkeypatch) -> None:
     article, created = post("서울")
@@ -149,6 +150,7 @@ def test_worker_rebuilds_an_index_in_an_older_format(index: Index, publish: Publ
         wait_for_exactly(index, article.article_id)
 
 
+@pytest.mark.full
 @either_database
 def test_rebuild_from_an_incomplete_log_fails_and_keeps_the_index(index: Index) -> None:
     article = index.write("서울")
@@ -162,6 +164,7 @@ def test_rebuild_from_an_incomplete_log_fails_and_keeps_the_index(index: Index) 
     assert (rebuild("--republished")["records"], index.found("서울")) == (0, [])
 
 
+@pytest.mark.full
 @either_database
 def test_index_that_started_over_is_trusted_once_it_has_read_a_complete_log(index: Index, publish: Publish, monkeypatch) -> None:
     store, silent = index.indexing.store, ["board/article"]

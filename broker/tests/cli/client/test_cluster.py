@@ -30,7 +30,7 @@ def test_one_reachable_bootstrap_address_is_enough(bootstrap: str) -> None:
         assert cluster.any() is cluster.any() is cluster.node(1)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_hanging_bootstrap_server_is_skipped(bootstrap: str) -> None:
     # Like a stopped process, a socket that only listens accepts connections and never responds.
     hanging = socket.create_server(("127.0.0.1", 0))

@@ -339,7 +339,7 @@ class ConsumerProtocolMember:
         self.scene.beat(self.member_id, -1)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("seed", range(10))
 def test_partitions_never_have_two_readers_and_end_up_assigned_as_members_change(seed: int) -> None:
     scene, chance = new_scene(), random.Random(seed)

@@ -284,7 +284,7 @@ def test_static_member_that_does_not_return_is_removed_after_its_session(scene: 
     assert (scene.group.members, scene.group.static_members) == ({}, {})
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_large_assignment_goes_on_in_the_background_while_members_change(scene: Scene) -> None:
     scene.topic("t", T, 100_000)
     assert partitions(scene.join("a", instance_id="i")) == set()

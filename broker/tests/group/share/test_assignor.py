@@ -27,7 +27,7 @@ def assign(members: dict[str, frozenset[UUID]], sizes: dict[UUID, int], old: dic
     return finish(assign_simply({name: Subscriber(topics, old.get(name, {})) for name, topics in members.items()}, sizes))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @given(st.lists(st.tuples(MEMBERS, SIZES), max_size=4))
 def test_partitions_are_shared_by_just_enough_members_to_leave_none_idle(history: list[tuple[dict, dict]]) -> None:
     targets: dict[str, Assignment] = {}

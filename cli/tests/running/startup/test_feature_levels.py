@@ -44,7 +44,7 @@ def test_levels_are_raised_once_and_only_on_the_boards_own_cluster(older: str, t
     assert raise_levels(layout) == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_rejected_upgrade_gives_a_warning_with_the_command_to_retry(
     older: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

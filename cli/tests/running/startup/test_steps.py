@@ -25,6 +25,7 @@ print("colorsys" in sys.modules, open(f"/proc/self/task/{os.getpid()}/children")
 ENDED = "CliError a step of the start has ended with status {}; the lines above may say why"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("step", "check", "lines"),
     [

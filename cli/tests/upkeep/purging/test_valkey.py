@@ -94,6 +94,7 @@ def test_forbidden_commands_fail_the_purge_and_name_the_remaining_files(start: S
         purge(server.url, tmp_path)
 
 
+@pytest.mark.full
 def test_disconnected_or_dead_replica_is_reported(start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(step, "REPLICA_STALL_SECONDS", 0.1)
     primary, replica = with_replica(start)

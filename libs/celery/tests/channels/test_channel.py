@@ -63,6 +63,7 @@ def test_lock_of_a_held_task_is_renewed_beyond_the_lock_duration(project):
     project.wait_for_counts()
 
 
+@pytest.mark.full
 def test_long_task_is_offloaded_only_when_it_would_block_the_queue(project):
     project.set_group(share_partition_max_record_locks=100)
     for name in ("long", *range(250)):
@@ -112,6 +113,7 @@ def test_a_task_that_is_requeued_every_time_is_dead_after_five_deliveries(projec
     assert project.queue.dead()[0].reason == "it was delivered 5 times and never finished"
 
 
+@pytest.mark.full
 def test_higher_priority_goes_first_even_for_a_consumer_that_started_before_its_first_use(project):
     consumer = project.consume()
     project.send("work", "first", priority=9)
@@ -144,6 +146,7 @@ def test_busy_queue_does_not_starve_a_queue_with_a_non_ascii_name(project):
     assert "rare" in [first, *consumer.finish(10)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("strategy", "first"), [("priority", "urgent"), ("sorted", "bulk")])
 def test_queue_order_strategy_decides_which_queue_is_consumed_first(make_project, bootstrap, strategy, first):
     project = make_project(bootstrap, queue_order_strategy=strategy)
@@ -158,6 +161,7 @@ def test_queue_order_strategy_decides_which_queue_is_consumed_first(make_project
     assert order[:12].count(first) == 10, order
 
 
+@pytest.mark.full
 def test_queues_whose_names_differ_only_in_dots_and_underscores_are_both_usable(project):
     for queue in ("send.mail", "send_mail"):
         project.send("work", queue, queue=queue, countdown=1.2)
@@ -192,6 +196,7 @@ def make_suspect(project, name, deliveries):
     Producer(project.cluster).send(project.queue.topics.waiting[0], [record])
 
 
+@pytest.mark.full
 def test_long_suspect_task_does_not_block_its_consumer_and_a_last_delivery_is_kept_apart_from_it(project, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.tasks.intake.ISOLATION_S", 0.2)
     monkeypatch.setattr("tinykraft_celery.tasks.intake.PUT_OFF_S", 3600)

@@ -76,7 +76,7 @@ def test_a_task_that_is_due_goes_ahead_of_the_backlog(project, priority):
     assert come_due_behind_a_backlog(project, priority=priority).index("due") < 4
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_task_that_is_due_goes_to_the_end_when_its_topic_cannot_be_created(make_project, bootstrap, caplog):
     older = make_project(bootstrap, priorities=False)
     older.queue.create()
@@ -113,7 +113,7 @@ def test_only_offloaded_tasks_without_a_valid_lease_are_sent(project):
     project.wait_for_counts(held=1)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_claim_of_a_dead_worker_expires(project, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.tasks.scheduler.LEASE_S", 2)
     project.send("work", "late", countdown=3600)

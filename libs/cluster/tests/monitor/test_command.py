@@ -68,6 +68,7 @@ def test_check_tells_a_dead_cluster_from_wrong_options(dead_address, tmp_path, c
     assert "but not both" in capsys.readouterr().err
 
 
+@pytest.mark.full
 def test_check_logs_in_with_a_clients_file_and_names_a_refused_login(tmp_path, capsys) -> None:
     with BrokerThread(security=Security("SASL_SSL", "SCRAM-SHA-512", users={"reader": ["describe group *"]})) as secured:
         file = Path(secured.client("reader").properties_file)

@@ -52,7 +52,7 @@ def problem(*subscriptions: tuple[str, list[str]]) -> str | None:
     return access.problem()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_the_clients_log_in_and_missing_rights_are_named(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
     configure(settings, broker, tmp_path / "client.properties", {})
     producer = make_producer()

@@ -95,7 +95,7 @@ def test_topic_on_another_cluster_is_read_from_its_beginning(shop: Shop, kafka_a
             shop.wait_for(*range(13))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("left", [2, 0])
 def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplog, left: int) -> None:
     """Records that were deleted before the consumer's first start do not count as lost."""

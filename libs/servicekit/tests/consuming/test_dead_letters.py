@@ -52,7 +52,7 @@ def test_dead_letter_is_the_original_record_with_headers_that_give_the_reason(ka
     }
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_unacknowledged_dead_letter_raises_and_the_sender_works_again_later(kafka, name, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first send fails because the dead letter topic does not exist yet."""
     monkeypatch.setattr(dead_letters, "ACKNOWLEDGE_SECONDS", 3.0)
@@ -68,7 +68,7 @@ def test_unacknowledged_dead_letter_raises_and_the_sender_works_again_later(kafk
     assert [dict(letter.headers() or [])["dlt.reason"] for letter in found] == [b"another reason"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("size", [999_900, 1_040_000])
 def test_oversized_dead_letter_is_sent_without_its_value(kafka, name, size: int) -> None:
     """One record is too large by itself, and the other only with the added headers. Either would block its partition."""

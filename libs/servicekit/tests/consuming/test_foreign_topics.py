@@ -74,6 +74,7 @@ def test_a_handler_can_ask_for_tombstones(name, running, settings, send, in_batc
     assert [(event.subject, event.data, event.is_tombstone) for event in left] == [("bob", {}, True), ("joe", {}, False)]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("in_batches", [False, True])
 def test_plain_json_is_read_beside_cloud_events_and_tombstones(kafka, name, running, settings, send, in_batches):
     settings.INBOX_IN_BATCHES = in_batches
@@ -96,6 +97,7 @@ def test_plain_json_is_read_beside_cloud_events_and_tombstones(kafka, name, runn
     assert letter.startswith(f"{name}:0:4: ") and "it is not JSON" in letter
 
 
+@pytest.mark.full
 def test_a_field_can_identify_events(name, running, send):
     handled = []
     decodes(f"^{name}$")(lambda record: plain_json(record, id_field="event"))
@@ -109,6 +111,7 @@ def test_a_field_can_identify_events(name, running, send):
     assert "event: a text or a whole number is needed as the event's id, found None" in dead_letters()[0]
 
 
+@pytest.mark.full
 def test_a_record_in_another_format_names_the_remedy(name, running, send):
     handles("joined", topic=name)(print)
     send({"name": "ada"})
@@ -179,6 +182,7 @@ def test_binary_ids_and_keys_stay_different():
     assert first.id != second.id and first.subject != second.subject
 
 
+@pytest.mark.full
 def test_tries_run_out_although_the_decoder_makes_a_new_id_each_time(name, running, send):
     decodes(name)(lambda record: record.event("joined", {}, id=uuid.uuid4()))
     handles("joined", topic=name)(lambda event: event.data["a bug"])

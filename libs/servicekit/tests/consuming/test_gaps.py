@@ -213,6 +213,7 @@ def test_records_fetched_before_the_position_moved_back_are_no_gap(shop, running
     assert shop.handled.count(2) == 2
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_old_client", [False, True])
 def test_record_that_an_old_client_skips_at_a_rebalance_is_no_gap(shop, running, monkeypatch, is_old_client):
     """The seek here does what such a client does to a partition that it keeps. A newer one is left alone."""
@@ -237,6 +238,7 @@ def test_record_that_an_old_client_skips_at_a_rebalance_is_no_gap(shop, running,
     assert ("seek" in shop.costs) == is_old_client
 
 
+@pytest.mark.full
 @both_inboxes
 def test_records_that_were_deleted_unread_are_no_gap(shop, running, monkeypatch, inbox_class):
     """The client jumps over them within one poll, so the jump lies in the middle of what could be a batch."""

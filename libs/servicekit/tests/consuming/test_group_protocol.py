@@ -63,6 +63,7 @@ def test_classic_only_setting_selects_the_classic_protocol(kafka, topic, name, d
         assert_consumes_with(kafka, name, diary, CLASSIC)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("first", "expected"), [(False, CLASSIC), (None, CONSUMER)], ids=["not offered", "no answer"])
 @pytest.mark.usefixtures("prompt_commits")
 def test_only_a_cluster_that_did_not_respond_is_asked_again_about_kip848(
@@ -75,6 +76,7 @@ def test_only_a_cluster_that_did_not_respond_is_asked_again_about_kip848(
         assert_consumes_with(kafka, name, diary, expected)
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("prompt_commits")
 def test_consumer_falls_back_to_classic_after_two_rejections_by_the_brokers(
     kafka_at, name, diary, running, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture

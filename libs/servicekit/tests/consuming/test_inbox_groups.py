@@ -49,6 +49,7 @@ def test_run_worker_retries_follows_new_events_and_keeps_groups_apart(kafka, top
     assert sum(kafka.ends(f"{topic}.{name}-mail.dlt").values()) == 1
 
 
+@pytest.mark.full
 @on_sqlite
 def test_run_worker_leaves_out_the_events_of_an_earlier_test(kafka, topic):
     handled = []

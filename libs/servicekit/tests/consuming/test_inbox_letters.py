@@ -128,6 +128,7 @@ def fail_once(kafka, name, running, event):
     return handled
 
 
+@pytest.mark.full
 def test_a_letter_outlasts_both_topics_and_a_new_name_of_its_group(kafka, name, running, settings, monkeypatch):
     handled = fail_once(kafka, name, running, joined("ada", text="x" * 1_010_000))  # It is too large for its copy.
     for future in kafka.admin.delete_topics([name, f"{name}.{name}.dlt"]).values():
@@ -186,6 +187,7 @@ def test_neither_a_backup_nor_a_purge_leaves_the_text_of_a_letter(kafka, name, r
         assert DeadLetter.objects.count() == count
 
 
+@pytest.mark.full
 def test_a_record_that_fails_again_keeps_one_letter_which_names_its_decoder(kafka, name, running, monkeypatch):
     monkeypatch.setattr(decoders, "_decoders", {})
     handles("joined", topic=name)(print)

@@ -53,6 +53,7 @@ def test_the_rows_are_replaced_and_a_running_worker_goes_on(kafka, name, running
         wait_until(lambda: members() == ["ada", "bob", "eve"], "the next event")
 
 
+@pytest.mark.full
 def test_a_log_whose_beginning_is_lost_changes_nothing(kafka, name):
     rebuild()
     for future in kafka.admin.delete_records([TopicPartition(name, 0, 1)]).values():

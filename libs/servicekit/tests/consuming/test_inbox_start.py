@@ -144,6 +144,7 @@ def test_latest_holds_for_the_other_partitions_if_one_is_moved_before_the_first_
     assert shop.positions() == [2, 1]
 
 
+@pytest.mark.full
 @on_sqlite
 @pytest.mark.parametrize("start", ["committed", "latest", NOON, None], ids=["committed", "latest", "time", "default"])
 def test_no_position_is_stored_while_the_start_is_unknown(monkeypatch, start):

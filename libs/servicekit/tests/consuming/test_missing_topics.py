@@ -40,6 +40,7 @@ def send(kafka, topic, diary):
     wait_until(lambda: diary.has_all([event]), f"the event on {topic}")
 
 
+@pytest.mark.full
 def test_missing_topic_does_not_block_others_and_is_read_once_it_exists(
     kafka, topic, diary, consumer_of, running, caplog, monkeypatch
 ):
@@ -57,6 +58,7 @@ def test_missing_topic_does_not_block_others_and_is_read_once_it_exists(
         send(kafka, topic, diary)
 
 
+@pytest.mark.full
 def test_topic_pattern_without_a_match_does_not_stop_the_consumer(kafka, topic, diary, consumer_of, running, caplog):
     with running(consumer_of(kafka, topic, "^nothing-.*")):
         send(kafka, topic, diary)

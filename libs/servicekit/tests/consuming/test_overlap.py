@@ -353,7 +353,7 @@ def test_records_without_ids_are_neither_repeated_nor_taken_for_the_lost_ones(ou
         shop.wait_for(orders=["first", "same", "same", "last"])
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_last_record_that_was_trimmed_or_compacted_is_no_change(ours, running, caplog):
     topics = ["trimmed", "compacted", "transacted"]
     ours.create("trimmed", "transacted")

@@ -19,7 +19,7 @@ from servicekit.envelope import encode
 from waiting import wait_until
 
 
-@pytest.mark.ci
+@pytest.mark.full
 # `cut` is the offset below which the log is deleted, and `expected` has the offsets of the records that are applied.
 @pytest.mark.parametrize(("skips", "cut", "expected"), [(True, 0, [0, 3]), (True, 1, [1, 2, 3, 4]), (False, 0, [0, 1, 2, 3, 4])])
 @pytest.mark.usefixtures("prompt_commits")

@@ -79,7 +79,7 @@ def test_a_retried_event_keeps_its_place_in_the_order(kafka, topic, name, diary,
     assert (len(tries), consumer.warning(), sum(kafka.ends(f"{topic}.{name}.dlt").values())) == (4, None, 0)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_waiting_event_blocks_only_its_partition_and_makes_the_consumer_not_ready(kafka, topic, name, diary, running, settings):
     """The event waits for an hour, so leaving the `running` block also shows that a shutdown does not wait for the retry."""
     settings.CONSUMER_STALL_SECONDS = 2
@@ -100,7 +100,7 @@ def test_waiting_event_blocks_only_its_partition_and_makes_the_consumer_not_read
     assert kafka.members(name) == {}
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_partition_revoked_during_a_retry_is_consumed_when_it_is_assigned_again(kafka, topic, name, diary, running):
     histories, is_fixed = [History(str(100 + number)) for number in range(3)], threading.Event()
 

@@ -363,7 +363,7 @@ def test_dead_letter_is_acknowledged_before_the_offset_is_committed(
     assert sum(kafka.ends(f"{name}.{name}.dlt").values()) == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_too_many_consecutive_dead_letters_stop_the_consumer_until_a_restart(
     kafka, topic, name, diary, consumer, running
 ) -> None:

@@ -28,6 +28,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.ci
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("prompt_commits")
 def test_consumer_pauses_and_stays_in_its_group_while_valkey_is_down(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
@@ -58,6 +59,7 @@ def test_consumer_pauses_and_stays_in_its_group_while_valkey_is_down(
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
+@pytest.mark.full
 def test_partitions_revoked_during_a_pause_are_consumed_when_they_are_assigned_again(
     kafka, topic, name, own_valkey: ValkeyServer, diary, diary_in, running
 ) -> None:
@@ -169,6 +171,7 @@ def test_projection_restored_to_an_older_state_catches_up(
         wait_until(lambda: diary.events("100") == [first.id, second.id], "the second effect again")
 
 
+@pytest.mark.full
 def test_consumer_continues_in_a_newly_swapped_in_generation(kafka, topic, diary, store, consumer, running) -> None:
     history = History("100")
     first = history.create()
@@ -243,6 +246,7 @@ def test_the_lag_grows_only_while_the_log_cannot_be_read(kafka_at, name, diary, 
             wait_until(lambda: lag_ms() < 2 * CHECK_SECONDS * 1000, "no lag")
 
 
+@pytest.mark.full
 def test_a_log_that_ends_before_the_position_is_read_from_its_beginning(kafka, topic, diary, store, consumer, running) -> None:
     """This happens when a broker comes back with another disk. Reading again is better than waiting for ever."""
     partitions = [(topic, number) for number in range(3)]

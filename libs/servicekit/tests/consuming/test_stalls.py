@@ -55,7 +55,7 @@ def test_one_unfinished_record_is_a_stall_although_others_advance(afterwards):
     assert watch.problem() is None
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("trouble", ["hangs", "loops"])
 def test_stuck_consumer_is_not_ready_until_it_continues(kafka, topic, name, diary, running, settings, trouble):
     settings.CONSUMER_STALL_SECONDS = 2
@@ -74,14 +74,14 @@ def test_stuck_consumer_is_not_ready_until_it_continues(kafka, topic, name, diar
         wait_until(lambda: diary.has_all(events) and consumer.problem() is None, "all effects, and no problem")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_consumer_that_reaches_no_broker_is_not_ready(name, diary, running, settings):
     settings.CONSUMER_STALL_SECONDS, settings.KAFKA_PREFERS_CONSUMER_PROTOCOL = 2, False
     with running(consumer := GroupConsumer(NOBODY, name, ["orders"], diary)):
         wait_until(lambda: "has not joined its group" in (consumer.problem() or ""), "the stall")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_an_idle_member_and_one_without_partitions_are_ready(kafka, name, diary, running, protocol):
     kafka.create(name, partitions=1)

@@ -76,7 +76,7 @@ def test_statements_of_the_inbox_for_an_event(database) -> None:
     assert [statement.split()[0] for statement in sent] == ["BEGIN", "UPDATE", "INSERT", "SELECT", "COMMIT"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("starts_over", [True, False])
 def test_only_a_store_that_starts_over_applies_records_without_asking_for_the_topics_id(

@@ -52,7 +52,7 @@ def all_in_one(*options, before=()):
             process.kill()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_each_part_reports_its_own_health_and_sigterm_ends_all():
     server, worker, jobs, metrics = free_ports(4)
     with all_in_one(

@@ -119,7 +119,7 @@ def test_no_query_goes_to_a_replica(copy: Copy, settings: Any) -> None:
     assert relays.make_other_relays() is None and connections["replica"].connection is None
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("named_by", ["router", "setting"])
 def test_each_database_commits_and_sends_its_own_events(
     named_by: str, copy: Copy, settings: Any, monkeypatch: pytest.MonkeyPatch

@@ -157,7 +157,7 @@ def drain_until(relay: Relay, left: list[str]) -> None:
     wait_until(lambda: relay._run_once(threading.Event()) == 0 and unsent() == left, f"only {left} to be unsent")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @on_sqlite
 def test_only_the_oversized_events_of_a_rejected_batch_wait_on_a_real_broker(admin: AdminClient, settings: Any) -> None:
     admin.create_topics([NewTopic("orders", 1, config={"max.message.bytes": "2000"})])["orders"].result(30)
@@ -172,7 +172,7 @@ def test_only_the_oversized_events_of_a_rejected_batch_wait_on_a_real_broker(adm
     assert [(group.error, group.count) for group in refusals.summary()] == [("MSG_SIZE_TOO_LARGE", 2)]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @on_sqlite
 def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
     admin: AdminClient, settings: Any, monkeypatch: pytest.MonkeyPatch

@@ -129,7 +129,7 @@ def test_threads_that_have_ended_do_not_count_towards_the_pools_limit(valkey_ser
             assert thread.submit(store.read, "article", ["1"]).result().found[0].id == "1"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_behind_sentinel_a_read_reaches_the_primary_and_never_gets_an_earlier_reply(tmp_path_factory, name: str) -> None:
     directory = tmp_path_factory.mktemp
     with valkey(directory("primary")) as primary, valkey(directory("replica")) as second, second.client() as replica:

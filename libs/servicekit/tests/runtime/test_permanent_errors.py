@@ -150,7 +150,7 @@ def test_the_relay_logs_a_wrong_setting_or_a_missing_table_as_an_error(database,
     assert "the relay restarts" in errors_with_traceback(caplog.records)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_consumer_that_is_denied_logs_an_error_and_loses_nothing(kafka_at, name, diary, running, caplog) -> None:
     events = posts(3)
     with BrokerThread() as broker, broker.faults() as faults:

@@ -65,7 +65,7 @@ def eventually(ask: Callable[[], object], what: str) -> None:
     wait_until(attempt, what)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_clients_and_subscribers_leave_a_primary_that_hangs(start: Callable[..., Any]) -> None:
     # The ports of the primary, its replica, the sentinel, and a second sentinel that never starts.
     first, second, watching, dead = free_ports(4)

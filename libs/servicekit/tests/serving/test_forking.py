@@ -48,7 +48,7 @@ def pause(pid: int) -> None:
     wait_until(lambda: "T (stopped)" in Path(f"/proc/{pid}/status").read_text(), "the process to pause")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_each_process_serves_and_is_counted_and_all_drain(web: ServiceProcess, metrics_address: str) -> None:
     with connections_to_each_process(web.process.pid, web.port) as connections:
         for connection in connections:
@@ -65,7 +65,7 @@ def test_each_process_serves_and_is_counted_and_all_drain(web: ServiceProcess, m
     assert_drains(web)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_no_process_takes_a_whole_burst_of_connections(web: ServiceProcess) -> None:
     """The child is paused, as if it were busy or had no core. It must get its share all the same."""
     pause(child_of(web))

@@ -130,6 +130,7 @@ def test_head_204_and_304_get_no_body(tmp_path: Path) -> None:
             assert (head.split()[1], re.findall(r"(?i)Content-Length: (\d+)", head), body) == (status, lengths, ""), start
 
 
+@pytest.mark.full
 def test_large_bodies_and_streams_pass_and_a_client_that_leaves_frees_its_thread(tmp_path: Path) -> None:
     (manage := tmp_path / "manage.py").write_text(RESPONSES_SERVICE)
     with ServiceProcess(manage, "web", tmp_path / "log", SAMPLE_PATH=str(MANAGE.parents[1])) as web:

@@ -165,6 +165,7 @@ def test_invalid_port_number_gives_a_usage_error(kind: str, port: str) -> None:
     assert "Traceback" not in done.stderr
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("kind", "name", "value"),
     [
@@ -318,6 +319,7 @@ def test_a_worker_component_may_be_an_imported_factory(monkeypatch: pytest.Monke
     assert {component.name for component in make_worker()._components} == {"consumer", "relay"}
 
 
+@pytest.mark.full
 def test_worker_without_components_names_the_missing_app(settings: Any) -> None:
     settings.INSTALLED_APPS = ["servicekit"]
     with pytest.raises(ImproperlyConfigured, match=r"add servicekit\.outbox to INSTALLED_APPS"):

@@ -70,6 +70,7 @@ def test_both_processes_serve_the_same_static_files_and_are_counted(
     assert re.findall(r'^board_http_requests_total{.*route="/?login".*} (.*)', metrics, re.MULTILINE) == ["2.0"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_sigterm_ends_the_streams_of_both_processes_and_each_closes_the_application(web: ServiceProcess) -> None:
     first_pid = web.process.pid

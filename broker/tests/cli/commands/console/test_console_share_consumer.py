@@ -21,7 +21,7 @@ def work(run: Run, make_topic: MakeTopic, fresh: Fresh) -> Work:
     return lambda count, *more: run("console-share-consumer", *named, "--max-messages", str(count), *more)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_only_a_released_record_is_delivered_again(work: Work) -> None:
     assert work(1, "--release").lines == ["Delivery:1 0"]
     assert work(1, "--reject").lines == ["Delivery:2 0"]

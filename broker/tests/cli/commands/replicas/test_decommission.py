@@ -13,7 +13,7 @@ from waiting import wait_until
 from ...conftest import Run
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_commands_report_and_change_only_what_acls_let_them_verify(run: Run) -> None:
     with Cluster(1, {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}) as cluster:
         run = partial(run, server=cluster.bootstrap_servers)

@@ -156,6 +156,7 @@ def test_no_row_overtakes_a_refused_one(topic: Topic, relay: Relay, number: int,
     assert OutboxEvent.objects.filter(sent_at__isnull=False).count() == number
 
 
+@pytest.mark.full
 def test_a_timeout_is_reported_and_keeps_the_order(topic: Topic, relay: Relay, before_row: Any, monkeypatch: Any) -> None:
     def hang(producer: Producer) -> None:
         topic.signal_leader(signal.SIGSTOP)

@@ -87,6 +87,7 @@ def test_all_kinds_of_records_of_a_key_arrive_in_order(kafka: Any, topic: str, r
     assert {record.key for record in found} == {subject.encode()}
 
 
+@pytest.mark.full
 def test_unsent_rows_of_1_3_0_are_sent_as_that_release_did(kafka: Any, topic: str, relay: Relay) -> None:
     OutboxEvent.objects.bulk_create(OutboxEvent(topic=topic, key=key, value=text.encode()) for key, text in ROWS_OF_1_3_0.items())
     assert relay.drain_once() == 2

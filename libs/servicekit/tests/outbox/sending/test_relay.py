@@ -207,7 +207,7 @@ def test_producer_is_purged_and_replaced_after_an_error(
     assert broker.values("a") == ["a1"]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_relay_reports_a_problem_while_it_cannot_send(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
     assert relay.problem() is None
@@ -221,7 +221,7 @@ def test_relay_reports_a_problem_while_it_cannot_send(relay: Relay, broker: Fake
     assert unsent() == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     "error", [KafkaException(KafkaError(KafkaError._ALL_BROKERS_DOWN)), BufferError("the queue is full")], ids=["kafka", "queue"]
 )

@@ -147,6 +147,7 @@ def test_idempotency_key_loses_its_hash_but_still_prevents_duplicates(database: 
     assert ask(2) == 1
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
 def test_a_table_that_takes_too_long_fails_the_purge_until_more_time_is_allowed(
     database: Database, monkeypatch, settings

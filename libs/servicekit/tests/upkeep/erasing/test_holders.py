@@ -85,6 +85,7 @@ def test_an_open_transaction_of_another_role_is_named(server: Server, database: 
     server.expect_erasure()
 
 
+@pytest.mark.full
 def test_reader_of_another_database_does_not_block_the_purge(server: Server) -> None:
     with psycopg.connect(server.other_url, autocommit=True) as session:
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")

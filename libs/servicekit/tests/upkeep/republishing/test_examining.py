@@ -124,6 +124,7 @@ def fault() -> str:
     return position_table.standing().fault
 
 
+@pytest.mark.full
 def test_no_kind_of_record_is_taken_for_a_fault(log: Log) -> None:
     log.create(NOT_YET_COMPACTED)
     for event in (WITH_HEADERS, BARE, NewEvent("order.placed", "x" * 65, b"", TOPIC, bare=True), TOMBSTONE):
@@ -140,6 +141,7 @@ def test_a_record_that_compaction_has_replaced_is_no_fault(log: Log) -> None:
     assert fault() == ""
 
 
+@pytest.mark.full
 def test_a_tombstone_that_has_expired_is_no_fault(log: Log) -> None:
     log.create(COMPACTED)
     send(BARE, TOMBSTONE)
@@ -156,6 +158,7 @@ def test_a_gap_is_a_fault_if_the_topics_settings_may_not_be_read(log: Log, monke
     assert fault() == "older log"
 
 
+@pytest.mark.full
 def test_a_gap_in_a_topic_without_compaction_is_a_fault(log: Log) -> None:
     log.create({})
     log.copy()
@@ -167,6 +170,7 @@ def test_a_gap_in_a_topic_without_compaction_is_a_fault(log: Log) -> None:
     assert fault() == "older log"
 
 
+@pytest.mark.full
 def test_a_compacted_log_that_ends_too_early_is_a_fault(log: Log) -> None:
     log.create(COMPACTED)
     send(BARE)
@@ -202,6 +206,7 @@ def test_a_loss_is_found_after_the_relay_has_gone_on_behind_the_records_of_other
     assert (position_table.standing().fault, fault()) == ("", "older log")
 
 
+@pytest.mark.full
 def test_batches_between_the_records_of_others_are_no_fault_nor_is_their_compaction(log: Log) -> None:
     log.create(COMPACTED)
     for _ in range(2):
@@ -211,6 +216,7 @@ def test_batches_between_the_records_of_others_are_no_fault_nor_is_their_compact
     assert fault() == ""
 
 
+@pytest.mark.full
 @any_event
 def test_an_equal_event_in_the_row_of_a_lost_one_is_a_fault(log: Log, event: NewEvent) -> None:
     """A database that was restored from a backup assigns the same row ids again."""
@@ -220,6 +226,7 @@ def test_an_equal_event_in_the_row_of_a_lost_one_is_a_fault(log: Log, event: New
     assert fault() == "older database"
 
 
+@pytest.mark.full
 def test_a_bare_record_of_this_service_reveals_a_lost_database(log: Log, settings: Any) -> None:
     log.create(NOT_YET_COMPACTED)
     settings.REPUBLISH = None  # The record gets no header that names its database.

@@ -9,7 +9,7 @@ import pytest
 MANAGE = Path(__file__).parents[3] / "manage.py"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_step_imports_neither_the_routes_nor_the_extras_of_the_rest_framework(tmp_path: Path) -> None:
     command = [sys.executable, "-X", "importtime", MANAGE, "import_archive", "--dry-run", tmp_path, "1"]
     lines = subprocess.run(command, capture_output=True, text=True, check=True).stderr.splitlines()

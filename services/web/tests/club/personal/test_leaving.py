@@ -81,7 +81,7 @@ def test_staff_delete_the_account_of_a_suspended_member(join: Join) -> None:
     assert (decision.subject_id, decision.staff_id, decision.reason) == (int(minji.id), int(olga.id), "본인 요청")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_last_member_of_staff_cannot_leave_and_no_newcomer_becomes_staff(join: Join, database: Any) -> None:
     olga, tom = join("olga", is_staff=True), join("tom", is_staff=True)
     assert tom.post("/settings/delete", password=PASSWORD).status == 303

@@ -11,6 +11,7 @@ Join = Callable[..., Visitor]
 PAGE = "/settings/name"
 
 
+@pytest.mark.full
 def test_a_member_changes_their_name_once_with_their_password(join: Join) -> None:
     member, guest = join("minji", language="en"), Visitor("en")
     assert member.post(PAGE, name="Kim", password="wrong").status == 422

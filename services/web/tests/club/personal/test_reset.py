@@ -248,7 +248,7 @@ def test_member_with_an_email_address_gets_a_link_in_their_language(guest: Visit
     ("url", "host"),
     [(f"{SITE}:8443", "board.example.org"), ("http://10.0.0.2", "[10.0.0.2]"), ("http://[fd00::2]:81", "[IPv6:fd00::2]")],
 )
-@pytest.mark.ci
+@pytest.mark.full
 def test_mail_has_the_site_name_in_its_subject_and_the_public_host_in_helo_and_message_id(
     join: Join, mailbox: Mailbox, settings: Any, monkeypatch: pytest.MonkeyPatch, url: str, host: str
 ) -> None:
@@ -340,7 +340,7 @@ def test_mail_is_retried_with_backoff_and_is_counted_and_sent_once(join: Join, m
     assert use_link(path_in(text_of(message))).location == "/reset/done"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_mail_is_dropped_on_a_permanent_error_account_deletion_or_after_a_day(join: Join, mailbox: Mailbox) -> None:
     for name, answer in (("refused", "550 no such person"), ("leaver", "451 later"), ("late", "451 later")):
         give_address(join(name), f"{name}@example.org")

@@ -182,11 +182,13 @@ def test_turning_it_off_needs_password_and_code(phone: Phone) -> None:
     assert 'name="on">Turn on<' in phone.visitor.get(PAGE).html and log_in().status == 303
 
 
+@pytest.mark.full
 def test_the_operator_removes_it_and_logs_the_lost_phone_out(phone: Phone) -> None:
     assert "password alone" in manage("staff", "--second-factor=remove", "olga")
     assert (phone.visitor.get(PAGE).status, log_in().status, olga().is_staff) == (302, 303, True)
 
 
+@pytest.mark.full
 def test_recovery_codes_outlast_the_boards_keys(phone: Phone, settings: Any) -> None:
     settings.SECRET_KEY = "another key, which is as long as Django wants it to be: 0123456789"
     assert (log_in(phone.next_code()).status, log_in(phone.recovery_codes[0]).status) == (422, 303)
@@ -216,6 +218,7 @@ def download(phone: Phone, **fields: str) -> bytes | None:
     return b"".join(pieces)
 
 
+@pytest.mark.full
 def test_a_download_needs_permission_password_and_code(new_phone: Phone, archive: bytes) -> None:
     with pytest.raises(CommandError, match="turn on a second factor"):
         manage("staff", "--second-factor=allow", "olga")
@@ -245,6 +248,7 @@ def test_the_permission_ends_and_does_not_come_back(phone: Phone, archive: bytes
     assert SecondFactor.objects.exists() and download(phone) is None
 
 
+@pytest.mark.full
 def test_the_other_staff_are_told_for_good(phone: Phone, archive: bytes, join: Join, settings: Any, caplog: Any) -> None:
     ivan, _mina, server = join("ivan", is_staff=True, language="en"), join("mina"), MailServer()
     for name in ("olga", "ivan", "mina"):

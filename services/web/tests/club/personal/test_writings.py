@@ -359,6 +359,7 @@ def test_archive_outlasts_a_rejected_sign_up_and_goes_when_staff_erase_its_autho
     assert next(writings.articles(author.user)) == next(writings.comments(author.user)) == list(tmp_path.rglob("*.txt")) == []
 
 
+@pytest.mark.full
 def test_imported_authors_name_goes_with_the_last_text(story: Story, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("board_web.shared.clients.board.outbox", lambda url: {})  # These services run without Kafka.
     author = author_for(name="Wanda", address="", time=now())

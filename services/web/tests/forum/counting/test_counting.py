@@ -144,7 +144,7 @@ def test_many_articles_are_written_in_batches(
     assert CountedBatch.objects.count() == 3
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_counter_reports_a_valkey_outage_and_recovers(counter: writing.ViewCounter, server: ValkeyServer, client: Redis) -> None:
     stop = threading.Event()
     server.kill()

@@ -26,6 +26,7 @@ def mailed_kinds(club: Club, prefix: str) -> set[str]:
     return set(re.findall(rf"{prefix}-(\w+)", "".join(club.new_mail())))
 
 
+@pytest.mark.full
 def test_a_new_member_of_a_club_gets_notices_replies_and_mentions_until_they_choose_more(club: Club, settings: Any) -> None:
     settings.MODE, club.member = "learner", Visitor("en")
     assert preselected(club.member, "/signup") == ["never"]

@@ -186,6 +186,7 @@ def test_unknown_recipient_drops_the_mail_and_a_full_mailbox_retries_without_a_w
         assert len(club.retry()) == mails_later
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("reply", ["554 5.7.1 This looks like spam", "421 closing the connection"])
 def test_rejected_mail_is_retried_with_backoff_and_delays_no_other(club: Club, reply: str) -> None:
     club.subscribe()
@@ -236,6 +237,7 @@ def test_mails_have_every_text_and_form_one_thread_for_each_post(club: Club) -> 
     assert len({message["Message-ID"] for message in (first, second, other)}) == 3
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("frequency", ["at_once", "daily"])
 def test_a_post_that_is_also_announced_is_mailed_once_unless_it_was_edited(club: Club, frequency: str) -> None:
     club.subscribe(frequency)
@@ -277,6 +279,7 @@ def test_a_mail_has_fifty_texts_at_most(club: Club, frequency: str, counts: list
     assert [text.count("hello") for text in texts] == counts and ("And 2 more" in texts[0]) == (frequency == "daily")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("title", ["아주 긴 한글 제목 " * 15 + "끝", "=?utf-8?q?hidden?=", "x" * 200])
 def test_korean_mail_passes_a_seven_bit_server_unchanged(club: Club, settings: Any, title: str) -> None:
     # A long club name, which must be encoded and folded in the From header.
@@ -311,6 +314,7 @@ def test_staff_are_notified_of_an_applicant_who_gets_one_approval_mail(
     assert words in text and f"{SITE}/login" in text and club.messages()[0]["To"] == "jun@example.org"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("language", ["en", "ko"])
 def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeypatch: pytest.MonkeyPatch, language: str) -> None:
     # Put markup, a header injection and right-to-left text into all that users control. Then cause four kinds of mail.
@@ -411,6 +415,7 @@ def test_the_logo_is_embedded_as_a_small_png(club: Club, monkeypatch: pytest.Mon
         assert (embedded.format, embedded.size) == ("PNG", (128, 64))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("frequency", "year", "state"), [("at_once", 2999, "Open the post to vote."), ("daily", 2020, "is closed")]
 )

@@ -96,6 +96,7 @@ def test_dead_addresses_cost_no_login_and_no_pause(club: Club) -> None:
     assert pacing.may_send_bulk()
 
 
+@pytest.mark.full
 def test_mails_that_are_always_refused_do_not_block_invitations(club: Club) -> None:
     club.subscribe()
     notify_in_bulk(club, *(f"casino{number}" for number in range(mailer.REFUSALS_MAX)))

@@ -124,7 +124,7 @@ def test_report_stays_open_when_the_author_deletes_the_text(
     assert INSULT in queue and GONE in queue and "look" in queue and ("troll" in queue) == (way != "account")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_report_keeps_the_text_that_its_form_showed(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -39,6 +39,7 @@ def link_to_new_file(owner_id: int | str) -> str:
     return upload.address.markdown("a.txt")
 
 
+@pytest.mark.full
 def test_a_correction_survives_a_conflict_and_is_marked(staff: Visitor, text: Text) -> None:
     path, stored = text
     post_path = f"/a/{stored.get('article_id', stored['id'])}"
@@ -68,6 +69,7 @@ def test_a_correction_is_kept_while_its_service_is_down(staff: Visitor, text: Te
     assert page.status == 503 and "In May</textarea>" in page.html
 
 
+@pytest.mark.full
 def test_the_author_gets_only_the_files_that_staff_add(staff: Visitor, guest: Visitor, text: Text) -> None:
     path, stored = text
     stored["content"] = f"{link_to_new_file(stored['writer_id'])} {link_to_new_file(staff.id)}"
@@ -79,6 +81,7 @@ def test_the_author_gets_only_the_files_that_staff_add(staff: Visitor, guest: Vi
     assert not Picture.objects.filter(owner_id=staff.id).exists()
 
 
+@pytest.mark.full
 def test_a_file_beyond_the_authors_quota_is_refused(staff: Visitor, text: Text, settings: Any) -> None:
     path, stored = text
     link = link_to_new_file(staff.id)

@@ -27,7 +27,7 @@ def rows(visitor: Visitor, path: str) -> list[str]:
     ]
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_staff_see_their_decisions_before_the_events_are_processed(guest: Visitor, join: Join, services: BoardServices) -> None:
     staff = join("olga", is_staff=True, language="en")
     oldest, spam, misplaced = (services.article()["id"] for _ in range(3))

@@ -135,7 +135,7 @@ def test_author_who_never_opened_the_post_is_led_to_its_first_new_comment(join: 
     assert minji.get(f"/a/{post}/comments/new").location.endswith(f"#c{first}")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("since", ["x", "2026-13-45T00:00:00.000Z", "\x00"])
 def test_invalid_since_parameter_still_shows_the_thread(join: Join, guest: Visitor, post: str, since: str) -> None:
     for visitor in (join("minji"), guest):
@@ -212,7 +212,7 @@ def having_read_all(visitor: Visitor, post: str) -> Visitor:
     return visitor
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("is_own", [False, True])
 def test_a_reply_on_the_first_page_keeps_its_mark_after_the_last_page_was_shown(
     join: Join, post: str, write: Write, long_thread: list[str], is_own: bool

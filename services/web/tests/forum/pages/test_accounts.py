@@ -39,7 +39,7 @@ def test_form_errors_are_shown_and_keep_the_name_but_not_the_password(guest: Any
     assert page.status == 422 and "닉네임이나 비밀번호가 올바르지 않습니다" in page.text and 'value="minji"' in page.html
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("name", "expected"),
     # Korean: "enter a name", "must begin with", "already taken", "cannot be used".

@@ -116,6 +116,7 @@ def test_a_new_warning_holds_the_form_back_again(club: Club, olga: Visitor) -> N
     assert page.status == 422 and len(warnings(page)) == 2
 
 
+@pytest.mark.full
 def test_warning_appears_only_for_mentioned_members_who_cannot_read_the_post(club: Club, olga: Visitor, join: Join) -> None:
     assert warnings_for(olga, COMMITTEE, "@mina님") == [EXCLUDED]
     assert (

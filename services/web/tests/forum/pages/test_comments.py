@@ -156,7 +156,7 @@ def test_a_page_whose_comments_are_gone_leads_to_the_last_one(guest: Any, servic
     )
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_long_thread_can_be_paged_forwards_and_backwards(guest: Any, services: BoardServices) -> None:
     article = services.article()
     comments = [services.comment(article["id"])["id"] for _ in range(450)]

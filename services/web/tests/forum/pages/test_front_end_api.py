@@ -57,7 +57,7 @@ def test_the_json_is_what_its_serializer_describes(join: Join, services: BoardSe
     assert home.ranking.items and home_output.as_json(home) == home_output.HomeOutput(home).data
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.usefixtures("web_cache")
 def test_members_share_the_lists_and_keep_their_own_marks(join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("jun")

@@ -110,7 +110,7 @@ def test_pages_after_the_tenth_use_a_cursor(guest: Any, services: BoardServices)
     assert re.search(r'href="\?sort=active&amp;before=[^"]+"', guest.get("/b/free?page=10&sort=active").html)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     "path",
     [
@@ -284,7 +284,7 @@ def test_page_is_served_when_other_services_time_out(
     assert page.status == 200 and "지금은 새 글을 불러올 수 없습니다" in page.text
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("sort", ["new", "active", "liked"])
 def test_the_next_page_repeats_nothing_when_posts_have_arrived(guest: Any, services: BoardServices, sort: str) -> None:
     def rows(page: Any) -> list[str]:

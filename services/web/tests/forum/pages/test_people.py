@@ -67,7 +67,7 @@ def test_comments_of_a_deleted_post_leave_the_profile(guest: Any, join: Join, se
 
 # As stored, in lower case, with a decomposed (NFD) Korean syllable, and with a full-width M.
 @pytest.mark.parametrize("spelling", ["김Minji", "김minji", "\u1100\u1175\u11b7MINJI", "김\uff2dinji"])
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_name_is_found_however_it_is_spelled(spelling: str, guest: Any, join: Join) -> None:
     join("김Minji")
     assert "<h1>김Minji</h1>" in guest.get(f"/u/{quote(spelling)}").html

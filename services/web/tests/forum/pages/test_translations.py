@@ -54,6 +54,6 @@ def test_django_has_every_translation_without_a_compiled_file() -> None:
                 assert translation.gettext(message.id) == message.string
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_no_particle_follows_a_variable() -> None:
     assert [text for text in texts(messages.updated("ko")).values() if PARTICLE.search(text)] == []

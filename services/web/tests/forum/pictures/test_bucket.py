@@ -76,6 +76,7 @@ def test_missing_s3_extra_is_reported_with_the_install_command(monkeypatch: pyte
         locations.bucket_settings("s3://bucket")
 
 
+@pytest.mark.full
 def test_files_are_served_by_web_and_erased_with_all_versions(
     minio: Minio, bucket: str, mina: Visitor, guest: Visitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:

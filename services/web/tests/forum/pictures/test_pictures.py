@@ -315,7 +315,7 @@ def test_the_quota_has_room_again_when_a_post_is_deleted(mina: Visitor, services
     assert upload(mina).status_code == 201 and Picture.objects.count() == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_unused_pictures_are_deleted_after_two_days_or_by_a_purge(
     mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -377,7 +377,7 @@ def test_pictures_are_exported_and_erased_with_the_account(
     assert not stored(uploads) and not Picture.objects.exists()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_concurrent_uploads_cannot_exceed_the_quota(
     mina: Visitor, uploads: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -60,7 +60,7 @@ def test_request_is_redirected_to_the_picture_while_another_picture_is_being_con
     assert response["Location"] == Picture.objects.get().address.page_path and not Picture.objects.get().thumbnail
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_failed_thumbnail_is_not_tried_again_at_once(thumbnail, guest, monkeypatch):
     attempts = []
 
@@ -74,7 +74,7 @@ def test_a_failed_thumbnail_is_not_tried_again_at_once(thumbnail, guest, monkeyp
     assert guest.client.get(thumbnail).status_code == 302 and len(attempts) == 2
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_new_picture_and_its_thumbnail_are_served_while_the_disk_is_full(thumbnail, guest, monkeypatch):
     def write_lock():
         raise OperationalError("database or disk is full")
@@ -105,7 +105,7 @@ def test_an_avatar_keeps_the_top_of_an_upright_picture():
     assert avatar.size == (192, 192) and is_near(avatar.getpixel((96, 35)), (255, 0, 0))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("left", "right", "ground"), [("navy", "black", None), ("red", "white", (36, 38, 43)), ("black", "white", (118, 118, 118))]
 )
@@ -147,7 +147,7 @@ def test_adjacent_pictures_form_a_gallery_and_attachments_become_cards(database,
     assert html.count("<p>") == html.count("</p>")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_an_avatar_is_beside_texts_until_its_account_is_suspended(mina, join, guest, services):
     article = services.article(writer_id=mina.id)
     services.comment(article["id"], writer_id=mina.id)
@@ -161,7 +161,7 @@ def test_an_avatar_is_beside_texts_until_its_account_is_suspended(mina, join, gu
     assert not any(address in guest.get(path).html for path in paths)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("module", [uses, thumbnails])
 def test_a_write_that_fails_without_an_outage_is_not_ignored(thumbnail, guest, monkeypatch, module):
     Picture.objects.update(seen_at=None)

@@ -67,6 +67,7 @@ def test_other_boards_have_no_actions(join: Any, log: Log, settings: Any, name: 
         assert staff.get(path).status == staff.post(path, "/settings", start="traffic:", value="x").status == 404
 
 
+@pytest.mark.full
 def test_a_reset_is_previewed_and_stays_within_the_log(join: Any, log: Log) -> None:
     end = log.write("user-topic", b"x") + 1
     log.commit("my/group", "user-topic", 0)
@@ -80,6 +81,7 @@ def test_a_reset_is_previewed_and_stays_within_the_log(join: Any, log: Log) -> N
     assert f"user-topic-0 {end} 0 {end}" in staff.get(RESET).text
 
 
+@pytest.mark.full
 def test_a_record_is_sent_but_not_to_an_internal_topic(join: Any, log: Log) -> None:
     offset = log.write("comment-topic", b"x") + 1
     staff = join("minji", is_staff=True)
@@ -113,6 +115,7 @@ def offsets_of(name: str) -> dict[str, int] | None:
     return group and {f"{position.topic}-{position.partition}": position.committed for position in group.positions}
 
 
+@pytest.mark.full
 def test_one_partition_or_topic_is_reset_also_to_a_time(staff: Any, log: Log, orders: None) -> None:
     log.commit("timed", "orders", 1)
     log.commit("timed", "user-topic", 7)
@@ -140,6 +143,7 @@ def test_a_group_whose_id_is_a_dot_segment_is_reset_and_deleted(staff: Any, log:
     assert offsets_of("..") is None
 
 
+@pytest.mark.full
 def test_a_skip_passes_the_previewed_record_and_no_other(staff: Any, log: Log) -> None:
     producer = Producer({"bootstrap.servers": log.bootstrap_servers, "transactional.id": "skipping"})
     producer.init_transactions(30)
@@ -180,6 +184,7 @@ def test_offsets_and_groups_are_deleted_unless_a_member_uses_them(staff: Any, lo
     assert offsets_of("moved") is None
 
 
+@pytest.mark.full
 def test_what_a_worker_of_the_board_would_undo_is_refused(staff: Any, log: Log, orders: None) -> None:
     log.commit("popular", "orders", 0)
     log.commit("read_view-jobs", "read_view-jobs", 0)

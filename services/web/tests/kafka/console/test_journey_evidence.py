@@ -59,6 +59,7 @@ def with_isr(cluster: Cluster, isr: tuple[int, ...], alive: tuple[int, ...]) -> 
     return replace(cluster, brokers={**cluster.brokers, **others}, partitions={**cluster.partitions, PARTITION: partition})
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("delay_ms", "isr", "alive", "is_shown"),
     [(400, (1, 3), (1, 3), True), (400, ALL, (1, 3), False), (60_000, ALL, ALL, False), (-60_000, ALL, ALL, False)],
@@ -77,6 +78,7 @@ def test_the_replicas_are_those_of_the_time_of_the_write(
     assert ("no record of which brokers" in page) != is_shown
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("read_from", "expected"),
     [(0, "Consumed"), (1, PASSED), (None, PASSED)],

@@ -106,12 +106,14 @@ def test_rebalances_and_new_leaders_are_marked_once(record):
     assert (new_leader.partition, new_leader.leader) == ("orders-1", 2)
 
 
+@pytest.mark.full
 def test_a_day_is_kept_and_no_more(record, valkey):
     snapshot = record({second: cluster((1, 2)) for second in range(-26 * 3600, 1, 120)})
     assert [valkey.zcard(resolution.key) for resolution in store.RESOLUTIONS] == [6, 31, 721]
     assert [point.lag for point in series(snapshot, store.DAY_SECONDS).points] == [1] * 721
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("peak_second", [-900, -895, -5])
 def test_chart_of_a_day_keeps_a_short_peak(record, peak_second):
     snapshot = record({second: cluster((0, 500 if second == peak_second else 0)) for second in range(-1000, 1, 5)})

@@ -193,7 +193,7 @@ def test_quorum_page_says_when_the_leader_is_unknown(log: Any, override_cluster:
     assert "응답하는 활성 컨트롤러가 없습니다" in guest.get("/console/quorum").text
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_journey_shows_when_a_group_read_the_post(
     log: Any, guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -351,7 +351,7 @@ def test_map_is_rendered_again_when_the_snapshot_or_language_changes(override_cl
     assert "Brokers 1/2" in english and "꺼짐" not in english
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_pages_stay_small_with_a_thousand_partitions_and_a_hundred_groups(override_cluster: Override, guest: Visitor) -> None:
     partitions = {("large", index): Partition("large", index, None, 1, (1,), (), (), 0, index) for index in range(1000)}
     groups = {name: Group(name, "Empty", 1) for name in (f"group-{number:02}" for number in range(99))}
@@ -433,7 +433,7 @@ def test_staff_can_replay_a_dead_letter(
     assert (decision.action, decision.by.name) == ("replay", "cheolsu")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_dead_letter_stays_listed_when_its_replay_fails(
     letter: str, join: Callable[..., Visitor], services: BoardServices
 ) -> None:
@@ -466,7 +466,7 @@ def test_decisions_do_not_apply_to_dead_letters_of_a_recreated_topic(
     assert letter in staff.get("/console/dead-letters").html
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_decisions_do_not_apply_to_later_dead_letters_at_their_offsets(log: Any, join: Callable[..., Visitor]) -> None:
     """The log has gone back, so decisions from before exist for the last three letters. The first one has survived."""
     staff, topic = join("cheolsu", is_staff=True), "article-topic.read-view.dlt"

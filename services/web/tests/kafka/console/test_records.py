@@ -68,6 +68,7 @@ def take_leader(patch: pytest.MonkeyPatch, address: tuple[str, int]) -> None:
     patch.setattr(snapshots, "shown", lambda request: replace(snapshot, cluster=replace(snapshot.cluster, partitions=partitions)))
 
 
+@pytest.mark.full
 def test_search_filters_by_key_type_text_and_time(staff: Visitor) -> None:
     assert search_all(staff, "?key=5") == search_all(staff, "?key=0x35") == [5]
     assert search_all(staff, "?type=odd") == list(range(1, 60, 2))
@@ -144,6 +145,7 @@ def test_a_record_is_shown_whole_and_downloaded_exactly(staff: Visitor, log: Any
     assert document["headers"] == [{"name": "none", "value_base64": None}, {"name": "blank", "value_base64": ""}]
 
 
+@pytest.mark.full
 def test_an_offset_without_a_record_is_explained(staff: Visitor, broker: str) -> None:
     create(broker, "aborted")
     producer = Producer({"bootstrap.servers": broker, "transactional.id": "aborting"})

@@ -97,7 +97,7 @@ def sampling(client: Redis, settings: Any, monkeypatch: pytest.MonkeyPatch) -> I
 
 
 @pytest.mark.usefixtures("sampling")
-@pytest.mark.ci
+@pytest.mark.full
 def test_sampler_takes_snapshots_only_while_pages_ask_for_them(client: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
     with client.pubsub() as subscription:
         subscription.subscribe(CLUSTER_CHANNEL)

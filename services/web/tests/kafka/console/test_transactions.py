@@ -17,7 +17,7 @@ TOPIC = "read_view-jobs"
 PAGE = "/console/transactions"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_pages_follow_a_transaction_from_its_first_record_to_its_marker(log: Any, guest: Visitor) -> None:
     assert "열린 트랜잭션이 없습니다" in guest.get(PAGE).text  # Korean: "no open transactions"
     writer = Transacting(log.bootstrap_servers)

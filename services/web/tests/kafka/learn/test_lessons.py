@@ -298,7 +298,7 @@ def test_degraded_cluster_must_be_restored_before_a_drill(join: Any, control: Co
     assert LEADER_DIES.button.ko not in page.text
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("host", ["localhost:8000", "127.0.0.1:8000", "[::1]:8000"])
 def test_every_member_on_the_local_machine_may_start_drills(join: Any, control: ControlPort, host: str) -> None:
     join("minji", is_staff=True)
@@ -347,7 +347,7 @@ def test_remote_member_is_told_how_to_become_staff(join: Any, control: ControlPo
     assert predict_and_start(member).location == "/learn/12#run" and control.orders == []
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("answer", ["", "3", "-1", "x"])
 def test_drill_does_not_start_without_a_prediction(join: Any, control: ControlPort, answer: str) -> None:
     page = predict_and_start(join("minji", is_staff=True), answer)

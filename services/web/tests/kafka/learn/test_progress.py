@@ -170,6 +170,7 @@ def test_migration_copies_the_sessions_of_release_1_4(minji: Visitor, control: C
     assert_progress_of_release_1_4(log_in("minji"))
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("step", [log_out, chosen], ids=["log-out", "lesson"])
 def test_progress_from_a_rolling_upgrade_moves_to_the_account(
     minji: Visitor, control: ControlPort, step: Callable[[Visitor], object]

@@ -57,7 +57,7 @@ def send_update(client: Redis, channel: str, **news: Any) -> None:
     client.publish(channel, json.dumps(news))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_changes_within_an_interval_are_sent_as_one_message(play: Callable[[Scenario], None], monkeypatch: Any) -> None:
     monkeypatch.setattr(module, "INTERVAL_SECONDS", 2)
     monkeypatch.setattr(module, "SHORTEST_SECONDS", 2)

@@ -115,7 +115,7 @@ COSTLY = {
 }
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("kind", COSTLY)
 def test_pathological_inputs_take_linear_work(kind: str) -> None:
     text = COSTLY[kind](4000)
