@@ -160,6 +160,7 @@ def test_a_planted_leak_is_found_and_reported_with_the_seed(tmp_path: Path, is_i
 @pytest.mark.timeout(900)
 def test_viewers_that_are_lost_while_a_page_is_open_are_found(tmp_path: Path) -> None:
     environment = {"BOARD_VENV": str(environment_with(PLANTED_VIEWERS_BUG, tmp_path / "venv"))}
+    log_guard.expect("web", "WRONGTYPE Operation against a key", traceback=True)
     difference = pytest.raises(AssertionError, match=r"/v1/popular\?period=7d gives .* and the model .*'viewer_count': [1-9]")
     with difference as failure, club(tmp_path, seed=0, races=False, cache_once_in=set(), environment=environment):
         pass  # The club's first posts are viewed.
