@@ -46,6 +46,7 @@ def assert_picture_shown(user: Visitor, board: EmbeddedBoard, alt: str, ratio: f
     assert shows_scene(image) and not image.getexif()
 
 
+@pytest.mark.ci
 def test_photo_is_uploaded_by_chooser_paste_and_drop(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     user = visitor(width=360)
     user.join()

@@ -259,7 +259,7 @@ def test_with_sasl_certificates_are_asked_for_only_by_the_listeners_own_setting(
     assert [tls["ssl.client.auth"] for tls in asked] == ["none", "required", "requested", "required"]
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_changed_key_store_is_reloaded_and_open_connections_stay(cluster: Secured) -> None:
     before = cluster.certificate()
     open_before = [connection for connection in cluster[1].broker.acceptor.connections if connection.client_host == "client"]

@@ -52,7 +52,7 @@ def test_topic_creation_is_idempotent_and_event_topics_have_unlimited_retention(
         assert retention == dict.fromkeys(events, "-1") | dict.fromkeys(queues, "86400000")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_event_topics_are_fsynced_on_a_cluster_that_does_not_unless_it_refuses_that() -> None:
     warnings: list[str] = []
     with BrokerProcess() as broker, broker.faults() as faults:
@@ -67,7 +67,7 @@ def test_event_topics_are_fsynced_on_a_cluster_that_does_not_unless_it_refuses_t
     assert warning.startswith(f"warning: {TOPICS[0]} lacks flush.messages=1")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_existing_topics_with_kafkas_default_are_fsynced_as_soon_as_the_cluster_allows_it() -> None:
     never, letters = str(2**63 - 1), f"{TOPICS[0]}.{GROUPS[0]}.dlt"
     chosen = {TOPICS[1]: "100", TOPICS[2]: never}

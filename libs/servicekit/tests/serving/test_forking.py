@@ -48,7 +48,7 @@ def pause(pid: int) -> None:
     wait_until(lambda: "T (stopped)" in Path(f"/proc/{pid}/status").read_text(), "the process to pause")
 
 
-@pytest.mark.full
+@pytest.mark.ci
 def test_each_process_serves_and_is_counted_and_all_drain(web: ServiceProcess, metrics_address: str) -> None:
     with connections_to_each_process(web.process.pid, web.port) as connections:
         for connection in connections:

@@ -11,7 +11,6 @@ from tinykraft.testing import BrokerProcess
 pytestmark = pytest.mark.ci
 
 
-@pytest.mark.full
 def test_a_task_that_the_broker_refuses_is_not_reported_as_sent() -> None:
     with BrokerProcess() as broker:
         servers = {"bootstrap.servers": broker.bootstrap_servers}

@@ -170,7 +170,6 @@ def test_a_gap_in_a_topic_without_compaction_is_a_fault(log: Log) -> None:
     assert fault() == "older log"
 
 
-@pytest.mark.full
 def test_a_compacted_log_that_ends_too_early_is_a_fault(log: Log) -> None:
     log.create(COMPACTED)
     send(BARE)
@@ -226,7 +225,6 @@ def test_an_equal_event_in_the_row_of_a_lost_one_is_a_fault(log: Log, event: New
     assert fault() == "older database"
 
 
-@pytest.mark.full
 def test_a_bare_record_of_this_service_reveals_a_lost_database(log: Log, settings: Any) -> None:
     log.create(NOT_YET_COMPACTED)
     settings.REPUBLISH = None  # The record gets no header that names its database.

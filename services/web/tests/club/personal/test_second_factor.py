@@ -218,7 +218,6 @@ def download(phone: Phone, **fields: str) -> bytes | None:
     return b"".join(pieces)
 
 
-@pytest.mark.full
 def test_a_download_needs_permission_password_and_code(new_phone: Phone, archive: bytes) -> None:
     with pytest.raises(CommandError, match="turn on a second factor"):
         manage("staff", "--second-factor=allow", "olga")

@@ -314,7 +314,6 @@ def test_staff_are_notified_of_an_applicant_who_gets_one_approval_mail(
     assert words in text and f"{SITE}/login" in text and club.messages()[0]["To"] == "jun@example.org"
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("language", ["en", "ko"])
 def test_html_part_has_the_same_links_and_escapes_users_text(club: Club, monkeypatch: pytest.MonkeyPatch, language: str) -> None:
     # Put markup, a header injection and right-to-left text into all that users control. Then cause four kinds of mail.

@@ -81,7 +81,6 @@ def test_a_reset_is_previewed_and_stays_within_the_log(join: Any, log: Log) -> N
     assert f"user-topic-0 {end} 0 {end}" in staff.get(RESET).text
 
 
-@pytest.mark.full
 def test_a_record_is_sent_but_not_to_an_internal_topic(join: Any, log: Log) -> None:
     offset = log.write("comment-topic", b"x") + 1
     staff = join("minji", is_staff=True)
@@ -143,7 +142,6 @@ def test_a_group_whose_id_is_a_dot_segment_is_reset_and_deleted(staff: Any, log:
     assert offsets_of("..") is None
 
 
-@pytest.mark.full
 def test_a_skip_passes_the_previewed_record_and_no_other(staff: Any, log: Log) -> None:
     producer = Producer({"bootstrap.servers": log.bootstrap_servers, "transactional.id": "skipping"})
     producer.init_transactions(30)
