@@ -4,10 +4,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-import log_guard
 import pytest
 from board_cli.running.clients.groups import wait_for_groups
 from board_cli.services import GROUPS
+from expected_outages import expect_new_apache_kafka
 from ordering import run_last
 from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
@@ -60,8 +60,7 @@ def apache_kafka_board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Emb
         except PeerMissing as missing:
             pytest.skip(str(missing))
         directory = tmp_path_factory.mktemp("board")
-        # Apache Kafka creates its share state topic when the first member joins, which is slow on a busy machine.
-        log_guard.expect("*", "the group gives out no partition")
+        expect_new_apache_kafka()
         yield stack.enter_context(embedded_board(directory, external_broker=kafka.bootstrap_servers))
 
 

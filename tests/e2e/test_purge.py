@@ -30,7 +30,7 @@ from board_cli.services import GROUPS, SERVICES, TOPICS
 from board_cli.upkeep.purging import cluster, reading
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, ResourceType
-from expected_outages import expect_full_valkey, expect_lost_data
+from expected_outages import expect_full_valkey, expect_lost_data, expect_new_apache_kafka
 from peers.apache_kafka import ApacheKafka
 from redis import Redis
 from running_board import EmbeddedBoard, embedded_board, given_board
@@ -421,6 +421,7 @@ def test_purge_works_after_added_partitions_a_failover_and_eviction_from_a_priva
 @pytest.mark.soak
 @pytest.mark.usefixtures("kafka_jars")
 def test_purge_works_on_apache_kafka(tmp_path: Path) -> None:
+    expect_new_apache_kafka()
     with (
         ApacheKafka(heap="512m", overrides={"log.retention.check.interval.ms": "5000"}) as kafka,
         embedded_board(tmp_path, external_broker=kafka.bootstrap_servers) as board,

@@ -15,6 +15,7 @@ import requests
 from board_cli.services import GROUPS, SERVICES, TOPICS, dead_letter_topics
 from confluent_kafka import KafkaError, Producer
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType
+from expected_outages import expect_new_apache_kafka
 from peers.apache_kafka import ApacheKafka
 from redis import AuthenticationError, Redis
 from running_board import OPEN_FORUM, EmbeddedBoard, embedded_board, given_board
@@ -126,6 +127,7 @@ def managed(kafka_jars: None, tmp_path: Path) -> Iterator[tuple[str, AdminClient
         "auto.create.topics.enable": "false",
         "offsets.topic.num.partitions": "3",
     }
+    expect_new_apache_kafka()
     with kafka:
         yield f"127.0.0.1:{port}", AdminClient({"bootstrap.servers": kafka.bootstrap_servers, "log_level": 0})
 

@@ -85,6 +85,11 @@ def expect_change_of_brokers() -> None:
     expect("broker", r"name none of the other voters")
 
 
+def expect_new_apache_kafka() -> None:
+    """Apache Kafka creates its share state topic when the first member joins, which is slow on a busy machine."""
+    expect("*", "the group gives out no partition")
+
+
 def expect_mail_outage() -> None:
     expect("web*", r"was not sent through .*; check scheme, host and port")
 
