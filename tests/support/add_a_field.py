@@ -46,6 +46,7 @@ def _expect_a_half_added_field() -> None:
     log_guard.expect("web*", "Key 'subtitle' not found in 'ArticleForm'", traceback=True)
     log_guard.expect("article*", r"no such column: article\.subtitle|column article\.subtitle does not exist", traceback=True)
     log_guard.expect("article", "django.request: Internal Server Error: /v1/")  # It follows the traceback above.
+    log_guard.expect("postgres", r"column article\.subtitle does not exist")
 
 
 def _runs_the_new_code(reader: Reader) -> bool:

@@ -40,6 +40,8 @@ def expect_broker_outage() -> None:
     expect("broker*", r"is already registered; waiting|broker epoch \d+ is stale|truncated \d+ bytes after offset")
     expect("*", r"Connect to \S+ failed|Disconnected|brokers are down")
     expect("*", r"Failed to resolve 'broker-")  # Under Compose, the name of a stopped container is unknown.
+    # If librdkafka forgets a coordinator while it connects to it, the TLS handshake has no host name, and fails.
+    expect("*", r"GroupCoordinator: .*SSL routines::(ssl3 ext invalid servername|uninitialized)")
     # redis-py has a full stop before these words.
     expect("*", r"(?<!\. )(Connection refused|Connection reset by peer|Broken pipe|Connect call failed)")
     expect("*", _kafka_outages())
